@@ -112,7 +112,7 @@ def warm(node):
 # --- 2: open files ---
 
 
-@case(2, "the soft limit of open files is raised to the hard one, in the node alone")
+@case("the soft limit of open files is raised to the hard one, in the node alone")
 def raised(stage):
     with_files(stage, 256, 4_096)
     node = started(stage, "--handler", "ulimit -Sn")
@@ -123,7 +123,7 @@ def raised(stage):
     stage.must(answer == "256", f"its handler has {answer}")
 
 
-@case(2, "a host without the key that opens 520 connections to each port keeps nobody from anything", namespace=False)
+@case("a host without the key that opens 520 connections to each port keeps nobody from anything", namespace=False)
 def silenced(stage):
     hosts = net.hosts(stage, 3)
     with_files(stage, 1_024)
@@ -157,7 +157,7 @@ def silenced(stage):
     close(held)
 
 
-@case(2, "hosts that the client port refuses share 16 connections, which are soon closed")
+@case("hosts that the client port refuses share 16 connections, which are soon closed")
 def refused_hosts(stage):
     hosts = net.hosts(stage, 7)
     cluster = net.HostCluster(stage, hosts[:1], key=stage.key_file())
@@ -182,7 +182,7 @@ def refused_hosts(stage):
     close(held)
 
 
-@case(2, "who has had its answer and waits keeps no place that others need")
+@case("who has had its answer and waits keeps no place that others need")
 def now_and_then(stage):
     with_files(stage, 1_024)
     node = started(stage)
@@ -200,7 +200,7 @@ def now_and_then(stage):
         close(held)
 
 
-@case(2, "a lack of descriptors is called that, and not a fault of the disk")
+@case("a lack of descriptors is called that, and not a fault of the disk")
 def named(stage):
     with_files(stage, 20)
     cluster = stage.cluster(own_addresses=False, data=True)
@@ -212,7 +212,7 @@ def named(stage):
     stage.must(bool(wanted) and all("ulimit -n" in line for line in wanted), "with 20 open files: `ulimit -n` is the remedy")
 
 
-@case(2, "2,000 clients on the host watch at once where there are descriptors for them")
+@case("2,000 clients on the host watch at once where there are descriptors for them")
 def watchers(stage):
     with_files(stage, 8_192)
     node = started(stage)
@@ -229,7 +229,7 @@ def watchers(stage):
 # --- 3: requests and responses in progress ---
 
 
-@case(3, "60 half-sent batches take 64 MiB at most, and give them back")
+@case("60 half-sent batches take 64 MiB at most, and give them back")
 def half_sent(stage):
     node = started(stage)
     warm(node)
@@ -251,7 +251,7 @@ def half_sent(stage):
     stays_small(stage, node, "half-sent batches", attack, 110)
 
 
-@case(3, "40 answers that nobody reads take 64 MiB at most; who comes too late is told when to try again")
+@case("40 answers that nobody reads take 64 MiB at most; who comes too late is told when to try again")
 def unread(stage):
     node = started(stage)
     warm(node)
@@ -301,7 +301,7 @@ def unfinished_streams(to, count, body):
     return one
 
 
-@case(3, "thousands of small, unfinished requests of HTTP/2 keep to the budget, which is a flag")
+@case("thousands of small, unfinished requests of HTTP/2 keep to the budget, which is a flag")
 def small_streams(stage):
     for flags, budget_mib in ((), 64), (("--request-memory", "16MiB"), 16):
         node = started(stage, *flags)
@@ -312,7 +312,7 @@ def small_streams(stage):
         stage.end_processes()
 
 
-@case(3, "a client that asks for queries of ever new names needs little memory")
+@case("a client that asks for queries of ever new names needs little memory")
 def query_names(stage):
     node = started(stage)
     warm(node)
@@ -331,7 +331,7 @@ def query_names(stage):
     stays_small(stage, node, "16,000 names", attack, 16)
 
 
-@case(3, "12 restores at a time need little memory")
+@case("12 restores at a time need little memory")
 def restores(stage):
     node = started(stage)
     warm(node)
@@ -361,7 +361,7 @@ def frame(body):
     return struct.pack(">I", len(body)) + body
 
 
-@case(3, "16 unfinished calls of a member take 64 MiB at most, and end")
+@case("16 unfinished calls of a member take 64 MiB at most, and end")
 def unfinished_calls(stage):
     node = started(stage)
     warm(node)
@@ -386,7 +386,7 @@ def unfinished_calls(stage):
 # --- 6: clients that close only one direction ---
 
 
-@case(6, "a client that closes its side after the request gets its whole answer")
+@case("a client that closes its side after the request gets its whole answer")
 def half_closed(stage):
     node = started(stage)
     client, health = address(node.client), address(node.ready["health"])
@@ -408,7 +408,7 @@ def half_closed(stage):
         stage.must(whole == 100, f"{path}: {whole} of 100 whole answers")
 
 
-@case(6, "a watcher that closes its side is told on, and one that is gone is missed at once")
+@case("a watcher that closes its side is told on, and one that is gone is missed at once")
 def half_closed_watchers(stage):
     node = started(stage)
     watching = lambda: int(re.search(rb"\ndui_watchers (\d+)", ask(address(node.ready["health"]), "/metrics")[2])[1])
@@ -436,7 +436,7 @@ def half_closed_watchers(stage):
 # --- 19: error texts for invalid input ---
 
 
-@case(19, "a head of more than 32 KiB is 431, and says what is too large")
+@case("a head of more than 32 KiB is 431, and says what is too large")
 def large_heads(stage):
     node = started(stage)
     for what, headers in (
@@ -462,7 +462,7 @@ def large_heads(stage):
     stage.must(status == 200, f"a request as usual: {status}")
 
 
-@case(19, "a prefix that is no text is refused, and the parameter named")
+@case("a prefix that is no text is refused, and the parameter named")
 def no_text(stage):
     node = started(stage)
     status, body = node.answer("GET", "/v1/shared?prefix=%ff")
@@ -471,7 +471,7 @@ def no_text(stage):
                f"prefix=%ff: {status} {problem.get('detail')}")
 
 
-@case(19, "the health port answers under any Host, but shows no web page the metrics")
+@case("the health port answers under any Host, but shows no web page the metrics")
 def any_host(stage):
     node = started(stage)
     to = address(node.ready["health"])

@@ -2,10 +2,10 @@
 
 import json
 import subprocess
-import time
 
-from tests.harness import cases, lab
+from tests.harness import cases
 from tests.harness.cases import case
+from tests.harness.net import wait_for
 
 
 class Town:
@@ -35,7 +35,7 @@ class Town:
         def votes():
             managers = self.ann.get("/v1/managers")["managers"]
             return any(one["id"] == node.id and one["part"] in ("leader", "voter") for one in managers)
-        until(f"{node.name} votes", votes)
+        wait_for(f"{node.name} votes", votes)
 
     def ask(self, *command):
         """Runs a command of dui with the API of ann. Returns its exit code, stdout and stderr."""
@@ -53,16 +53,7 @@ class Town:
         return told.get("member", told)["id"]
 
 
-def until(what, condition, timeout_s=20):
-    """Waits for a condition that the API shows."""
-    deadline = time.monotonic() + timeout_s
-    while not condition():
-        if time.monotonic() > deadline:
-            raise lab.FellShort(f"not within {timeout_s} s: {what}")
-        time.sleep(0.05)
-
-
-@case(18, "a name on a live and a dead member means the one that the command is for")
+@case("a name on a live and a dead member means the one that the command is for")
 def namesakes(stage):
     town = Town(stage)
     town.kill_old()
@@ -80,7 +71,7 @@ def namesakes(stage):
     stage.must(code == 1 and "force" in err, f"forget bo again: the live one only by force (exit {code}, {err})")
 
 
-@case(18, "the beginning of an id is enough, and a refusal lists ids that work")
+@case("the beginning of an id is enough, and a refusal lists ids that work")
 def prefixes(stage):
     town = Town(stage)
     new = town.new.id

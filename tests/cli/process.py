@@ -12,6 +12,7 @@ import time
 
 from tests.harness import cases, lab
 from tests.harness.cases import case
+from tests.harness.net import wait_for
 
 NOBODY = 65534
 
@@ -27,18 +28,6 @@ def ask(method, path, body=None, port=7777):
         return None, b""
     finally:
         connection.close()
-
-
-def until(what, condition, timeout_s):
-    """Waits for a value that does not appear in any log, and returns it."""
-    deadline = time.monotonic() + timeout_s
-    while True:
-        value = condition()
-        if value:
-            return value
-        if time.monotonic() > deadline:
-            raise lab.FellShort(f"not within {timeout_s} s: {what}")
-        time.sleep(0.02)
 
 
 def answers():
@@ -93,7 +82,7 @@ def said(*argv, env=None):
 def unread(case, what, log, read):
     """Starts a node that logs to `log`. Nothing reads this log until `read` is called."""
     node = case.spawn([case.binary, "run", "--log-format", "json"], log)
-    until("the node serves", answers, 10)
+    wait_for("the node serves", answers, 10)
     answered, slowest = noise(3_000)
     case.say(f"{what}: {answered} of 3000 events answered, the slowest after {slowest * 1000:.0f} ms")
     case.must(answered == 3_000 and slowest < 1.0, f"{what}: the node goes on")
@@ -123,7 +112,7 @@ def drained(descriptor):
     return text.decode(errors="replace")
 
 
-@case(1, "a terminal that nobody reads does not stop the node")
+@case("a terminal that nobody reads does not stop the node")
 def terminal(case):
     ours, theirs = pty.openpty()
     unread(case, "terminal", os.ttyname(theirs), lambda: drained(ours))
@@ -131,7 +120,7 @@ def terminal(case):
     os.close(ours)
 
 
-@case(1, "a pipe that nobody reads does not stop the node")
+@case("a pipe that nobody reads does not stop the node")
 def pipe(case):
     path = case.dir / "log"
     os.mkfifo(path)
@@ -155,25 +144,25 @@ def disk(case, *options):
         subprocess.run(["umount", str(place)], check=True)
 
 
-@case(1, "a log on a disk that fills has no torn line, and goes on")
+@case("a log on a disk that fills has no torn line, and goes on")
 def disk_fills(case):
     with disk(case, "-t", "tmpfs", "-o", "size=2m", "none") as place:
         log = place / "log"
         node = case.spawn([case.binary, "run", "--log-format", "json"], str(log))
-        until("the node serves", answers, 10)
+        wait_for("the node serves", answers, 10)
         ballast = place / "ballast"
         ballast.write_bytes(b"x" * (2_000 << 10))
         answered, slowest = noise(2_500)
         torn_now = not log.read_bytes().endswith(b"\n")
         ballast.unlink()
-        until("the gap is told, or all is there",
+        wait_for("the gap is told, or all is there",
               lambda: b"log_lines_dropped" in log.read_bytes() or b"noise-2499" in log.read_bytes(), 5)
         # This simulates a kill in the middle of a line. The next node uses the same file.
         with open(log, "ab") as file:
             file.write(b'{"ts":"20')
         node.kill()
         again = case.spawn([case.binary, "run", "--log-format", "json"], str(log))
-        until("it serves again", lambda: log.read_bytes().count(b'"event":"ready"') == 2, 10)
+        wait_for("it serves again", lambda: log.read_bytes().count(b'"event":"ready"') == 2, 10)
         events, torn = whole(log.read_text())
         case.say(f"{answered} of 2500 answered, the slowest after {slowest * 1000:.0f} ms; while full the file ended "
                  f"{'within' if torn_now else 'behind'} a line; then {len(events)} whole lines, {torn} torn")
@@ -182,7 +171,7 @@ def disk_fills(case):
         again.kill()
 
 
-@case(1, "a log on a frozen disk does not stop the node")
+@case("a log on a frozen disk does not stop the node")
 def disk_frozen(case):
     lab.need("mkfs.ext4", "apt-get install e2fsprogs")
     image = case.dir / "image"
@@ -192,27 +181,27 @@ def disk_frozen(case):
     with disk(case, "-o", "loop", str(image)) as place:
         log = place / "log"
         case.spawn([case.binary, "run", "--log-format", "json"], str(log))
-        until("the node serves", answers, 10)
+        wait_for("the node serves", answers, 10)
         subprocess.run(["fsfreeze", "--freeze", str(place)], check=True)
         try:
             answered, slowest = noise(500)
         finally:
             subprocess.run(["fsfreeze", "--unfreeze", str(place)], check=True)
-        until("the log goes on", lambda: b"noise-499" in log.read_bytes(), 5)
+        wait_for("the log goes on", lambda: b"noise-499" in log.read_bytes(), 5)
         events, torn = whole(log.read_text())
         case.say(f"frozen: {answered} of 500 answered, the slowest after {slowest * 1000:.0f} ms; thawed: "
                  f"{len(events)} whole lines, {torn} torn")
         case.must(answered == 500 and slowest < 1.0 and torn == 0, "the node goes on, and its log is complete")
 
 
-@case(7, "signals work while a pipe is read as key, configuration or tokens that nobody writes")
+@case("signals work while a pipe is read as key, configuration or tokens that nobody writes")
 def pipes_as_files(case):
     fifo = case.dir / "fifo"
     os.mkfifo(fifo, 0o600)
     for flag in ("--key-file", "--config", "--token-file"):
         for numbers, right in (([signal.SIGTERM], 0), ([signal.SIGINT], 0), ([signal.SIGQUIT], 131)):
             node = case.spawn([case.binary, "run", flag, str(fifo)])
-            until("it waits for the pipe", lambda: "dui-signals" in threads(node.pid), 5)
+            wait_for("it waits for the pipe", lambda: "dui-signals" in threads(node.pid), 5)
             code, took = timed_end(node, numbers, 3)
             node.kill()
             names = "+".join(signal.Signals(number).name for number in numbers)
@@ -234,14 +223,14 @@ def exit_code(pid):
     return os.waitstatus_to_exitcode(int(fields[-1])) if fields[0] == "Z" else None
 
 
-@case(7, "signals work while a sync hangs")
+@case("signals work while a sync hangs")
 def sync_hangs(case):
     lab.need("strace", "apt-get install strace")
     for numbers, right in (([signal.SIGTERM, signal.SIGTERM], 143), ([signal.SIGTERM, signal.SIGINT], 130),
                            ([signal.SIGTERM, signal.SIGQUIT], 131), ([signal.SIGQUIT], 131), ([signal.SIGTERM], 0)):
         names = "+".join(signal.Signals(number).name for number in numbers)
         node = case.spawn([case.binary, "run", "--expect", "1", "--data-dir", case.dir / names])
-        until("it leads and writes", lambda: ask("PUT", "/v1/shared/a?ack=1", b"1")[0] in (200, 201), 10)
+        wait_for("it leads and writes", lambda: ask("PUT", "/v1/shared/a?ack=1", b"1")[0] in (200, 201), 10)
         tracer = subprocess.Popen(
             ["strace", "-f", "-p", str(node.pid), "-o", "/dev/null", "-e", "trace=fdatasync,fsync",
              "-e", "inject=fdatasync,fsync:delay_enter=60s"], stderr=subprocess.PIPE)
@@ -255,7 +244,7 @@ def sync_hangs(case):
             time.sleep(0.2)
             began = time.monotonic()
             os.kill(node.pid, number)
-        until("it ends", lambda: exit_code(node.pid) is not None, 15)
+        wait_for("it ends", lambda: exit_code(node.pid) is not None, 15)
         code = exit_code(node.pid)
         took = time.monotonic() - began
         tracer.kill()
@@ -267,7 +256,7 @@ def sync_hangs(case):
                   f"{names}: exit code {code} after {took * 1000:.0f} ms")
 
 
-@case(16, "directories are the node's own, no link inside is followed, open ones are named")
+@case("directories are the node's own, no link inside is followed, open ones are named")
 def data_directory(case):
     data, victim = case.dir / "data", case.dir / "victim"
     cluster = case.cluster(data=True)
@@ -310,7 +299,7 @@ def data_directory(case):
         case.must(warned("of nobody").startswith("chown "), "a foreign one is named with what to type")
 
 
-@case(16, "a key that others can write, or that is none, is refused; one that they can read is a warning")
+@case("a key that others can write, or that is none, is refused; one that they can read is a warning")
 def key_file(case):
     key = case.key_file()
     for mode, right in ((0o600, ""), (0o640, ""), (0o440, ""), (0o644, "warned"), (0o444, "warned"),
@@ -335,7 +324,7 @@ def started(case, key):
     """Starts a node with this key file. Returns `refused`, `warned` or nothing, and the output."""
     log = case.dir / f"log-{len(case.processes)}"
     node = case.spawn([case.binary, "run", "--log-format", "json", "--key-file", str(key)], str(log))
-    until("ready or ended", lambda: b'"ready"' in log.read_bytes() or node.wait(0) is not None, 10)
+    wait_for("ready or ended", lambda: b'"ready"' in log.read_bytes() or node.wait(0) is not None, 10)
     ended = node.wait(0)
     node.kill()
     text = log.read_text()
@@ -345,7 +334,7 @@ def started(case, key):
     return ("warned", told[0]["reason"]) if told and "chmod" in told[0]["reason"] else ("", "")
 
 
-@case(16, "no other process of the same user looks into a node that has a key; a debugger of root does")
+@case("no other process of the same user looks into a node that has a key; a debugger of root does")
 def not_dumpable(case):
     if os.getuid() != 0:
         raise lab.CannotRun("root, to run a node as an ordinary user")
@@ -358,10 +347,10 @@ def not_dumpable(case):
     data.mkdir(mode=0o700)
     os.chown(data, NOBODY, NOBODY)
     node = case.spawn([*as_nobody, case.binary, "run", "--key-file", str(key), "--data-dir", data, "--expect", "1"])
-    until("the node serves", answers, 10)
+    wait_for("the node serves", answers, 10)
     code, _, _ = said(*as_nobody, "cat", f"/proc/{node.pid}/environ")
     case.must(code != 0, "its user cannot read its memory or environment from outside")
-    until("it leads and writes", lambda: ask("PUT", "/v1/shared/a?ack=1", b"1")[0] == 201, 10)
+    wait_for("it leads and writes", lambda: ask("PUT", "/v1/shared/a?ack=1", b"1")[0] == 201, 10)
     root = pathlib.Path(f"/proc/{node.pid}/environ").read_bytes()
     case.must(len(root) > 0, "root can")
     lab.need("strace", "apt-get install strace")
@@ -375,7 +364,7 @@ def not_dumpable(case):
     case.must(code == 0, f"it leaves as usual: exit code {code} after {took:.1f} s")
 
 
-@case(19, "files from Windows are read, unknown variables are named, `dui up | head -1` ends")
+@case("files from Windows are read, unknown variables are named, `dui up | head -1` ends")
 def small_things(case):
     key = case.key_file()
     peers, config = case.dir / "peers", case.dir / "dui.toml"
@@ -385,13 +374,13 @@ def small_things(case):
     log = case.dir / "log"
     case.spawn([case.binary, "run", "--log-format", "json", "--key-file", str(key), "--config", str(config),
                 "--discovery", f"file:{peers}"], str(log))
-    until("it is ready", lambda: b'"ready"' in log.read_bytes(), 10)
+    wait_for("it is ready", lambda: b'"ready"' in log.read_bytes(), 10)
 
     def provider():
         found = json.loads(ask("GET", "/v1/discovery")[1])["providers"][0]
         return found if found["state"] != "starting" else None
 
-    found = until("the peers are read", provider, 5)
+    found = wait_for("the peers are read", provider, 5)
     case.must(not found.get("error"), f"key, settings and peers with a byte order mark: {found}")
     case.end_processes()
 
@@ -405,7 +394,7 @@ def small_things(case):
     case.must(code == 0 and first and took < 15, f"`dui up | head -1` ends after {took:.1f} s with {first.strip()!r}")
 
 
-@case(20, "`dui leave` drains as SIGTERM does")
+@case("`dui leave` drains as SIGTERM does")
 def leave_drains(case):
     cluster = case.cluster()
     ann = cluster.start()
@@ -421,11 +410,11 @@ def leave_drains(case):
         connection.close()
         return status == 200
 
-    until("bo is ready", lambda: ready(bo), 15)
+    wait_for("bo is ready", lambda: ready(bo), 15)
     began = time.monotonic()
     leaving = subprocess.Popen([case.binary, "leave", "--wait", "--addr", f"http://{bo.client}"],
                                stdout=subprocess.PIPE, text=True)
-    until("it is no longer ready", lambda: not ready(bo), 1)
+    wait_for("it is no longer ready", lambda: not ready(bo), 1)
     unready = time.monotonic() - began
     served = 0
     while leaving.poll() is None and time.monotonic() - began < 2.5:

@@ -75,7 +75,7 @@ def alone(stage, *flags, **options):
     return cluster, node
 
 
-@case(17, "what others wrote reaches a terminal escaped, and a pipe as it is")
+@case("what others wrote reaches a terminal escaped, and a pipe as it is")
 def escaped(stage):
     _, node = alone(stage, "--name", "ann", "--tag", "note=a\u202eb")
     ask = ("--addr", f"http://{node.client}")
@@ -97,7 +97,7 @@ def escaped(stage):
     stage.must(piped == HOSTILE.encode(), "`get` in a pipe: the bytes as they are")
 
 
-@case(17, "a text log escapes what others wrote")
+@case("a text log escapes what others wrote")
 def text_log(stage):
     cluster, node = alone(stage)
     log = stage.dir / "text.log"
@@ -110,7 +110,7 @@ def text_log(stage):
     stage.must(not acts(line) and "\\u202e" in line, "U+202E and U+2028 are escaped")
 
 
-@case(17, "columns line up by what a terminal shows")
+@case("columns line up by what a terminal shows")
 def columns(stage):
     _, node = alone(stage)
     ask = ("--addr", f"http://{node.client}")
@@ -123,7 +123,7 @@ def columns(stage):
     stage.must(len(rows) == 5 and len(starts) == 1, f"the second column begins at one place: {sorted(starts)}")
 
 
-@case(18, "a port that one process was given twice is not another program's")
+@case("a port that one process was given twice is not another program's")
 def port_twice(stage):
     own = ("--discovery", "none", "--role", "worker")
     code, text = said(stage, "run", "--client-port", 9000, "--health-port", 9000, *own)
@@ -136,7 +136,7 @@ def port_twice(stage):
     stage.must(code == 78 and f"(pid {node.process.pid})" in text, f"another one's is named: {text}")
 
 
-@case(18, "a data directory in use names a process where its number means something")
+@case("a data directory in use names a process where its number means something")
 def lock_of_a_container(stage):
     lab.need("unshare", "apt-get install util-linux")
     data = stage.dir / "data"
@@ -151,7 +151,7 @@ def lock_of_a_container(stage):
     stage.must(code == 78 and "another container" in text, f"from a container: {text}")
 
 
-@case(18, "a key file that the image's user cannot read names the user and the remedy")
+@case("a key file that the image's user cannot read names the user and the remedy")
 def unreadable_key(stage):
     if os.getuid() != 0:
         raise lab.CannotRun("root, to run nodes as another user")
@@ -174,7 +174,7 @@ def unreadable_key(stage):
     stage.must(code == 78 and f"chown -R {IMAGE_USER} " in text, f"a data directory, too: {text}")
 
 
-@case(18, "what is wrong with a data directory is called by its name, and no forbidden remedy is given")
+@case("what is wrong with a data directory is called by its name, and no forbidden remedy is given")
 def data_directory(stage):
     link = stage.dir / "volume"
     link.symlink_to(stage.dir / "unmounted")
@@ -197,7 +197,7 @@ def data_directory(stage):
     stage.must(code == 78 and "from a backup" not in text and "Do not put back" in text, text)
 
 
-@case(18, "an event without a name is told so")
+@case("an event without a name is told so")
 def nameless_event(stage):
     _, node = alone(stage)
     ask = ("--addr", f"http://{node.client}")
@@ -209,7 +209,7 @@ def nameless_event(stage):
     stage.must((status, code) == (400, "bad_event_name"), f"over HTTP: {status} {code}")
 
 
-@case(18, "the managers' log is for people, and promote and demote answer the part that follows")
+@case("the managers' log is for people, and promote and demote answer the part that follows")
 def seats(stage):
     cluster = stage.cluster(own_addresses=False)
     nodes = []
@@ -231,7 +231,7 @@ def seats(stage):
     stage.must("for now" not in about and "--tag" in about, f"OpenAPI of tags: {about}")
 
 
-@case(19, "a table is whole however low the terminal is; a live view fits it and counts the rest")
+@case("a table is whole however low the terminal is; a live view fits it and counts the rest")
 def low_terminal(stage):
     cluster = stage.cluster()
     nodes = [cluster.start() for _ in range(14)]

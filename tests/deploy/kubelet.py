@@ -1,6 +1,6 @@
 """Stories of pods, without Kubernetes: containers that are started and stopped as a kubelet does it.
 
-    kubelet.py BINARY [TEST…]
+    python3 -m tests.deploy.kubelet BINARY [TEST…]
 
 The pods come from the Helm chart or from the documents: their settings, secrets, hook and
 grace period. When a pod is deleted, these things happen in the order of the documentation:
@@ -18,10 +18,8 @@ import os
 import pathlib
 import random
 import shutil
-import signal
 import socket
 import subprocess
-import sys
 import threading
 import time
 import unittest
@@ -38,8 +36,6 @@ BINARY = None
 
 
 def setUpModule():
-    if os.getuid() != 0:
-        raise RuntimeError("these tests chown keys: run them as root")
     containers.build(BINARY, IMAGE)
     unittest.addModuleCleanup(docker, "image", "rm", "--force", IMAGE)
 
@@ -231,10 +227,5 @@ class Pods(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    BINARY = sys.argv.pop(1) if len(sys.argv) > 1 else ""
-    if not os.access(BINARY, os.X_OK):
-        sys.exit(f"'{BINARY}' is no executable: run `make deploy-test`, which builds it")
-    # After an interrupt, the running story ends first, and its containers with it.
-    unittest.installHandler()
-    signal.signal(signal.SIGTERM, signal.getsignal(signal.SIGINT))
+    BINARY = containers.begin_stories()
     unittest.main(verbosity=2)

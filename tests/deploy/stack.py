@@ -1,6 +1,6 @@
 """Stories of the Swarm stack, on a Swarm of this one host.
 
-    stack.py BINARY [TEST…]
+    python3 -m tests.deploy.stack BINARY [TEST…]
 
 The scripts in deploy/swarm do the work. A node outside of the stack watches: whatever
 happens to the others, it must see them leave, and never fail. The Swarm is made for the
@@ -15,9 +15,7 @@ import json
 import os
 import pathlib
 import shutil
-import signal
 import subprocess
-import sys
 import time
 import unittest
 
@@ -31,8 +29,6 @@ BINARY = None
 
 
 def setUpModule():
-    if os.getuid() != 0:
-        raise RuntimeError("these tests chown keys: run them as root")
     containers.build(BINARY, NAME)
     unittest.addModuleCleanup(docker, "image", "rm", "--force", NAME)
     unittest.enterModuleContext(containers.swarm())
@@ -272,10 +268,5 @@ class Operations(Story):
 
 
 if __name__ == "__main__":
-    BINARY = sys.argv.pop(1) if len(sys.argv) > 1 else ""
-    if not os.access(BINARY, os.X_OK):
-        sys.exit(f"'{BINARY}' is no executable: run `make docker`, which builds it")
-    # After an interrupt, the running story ends first, and the Swarm with it.
-    unittest.installHandler()
-    signal.signal(signal.SIGTERM, signal.getsignal(signal.SIGINT))
+    BINARY = containers.begin_stories()
     unittest.main(defaultTest="Stack", verbosity=2)

@@ -1,6 +1,6 @@
 """Stories of a Swarm of three hosts, each a container with a Docker Engine of its own.
 
-    swarm.py BINARY [TEST…]
+    python3 -m tests.deploy.swarm BINARY [TEST…]
 
 The scripts of deploy/swarm run on the first host, as an administrator runs them.
 """
@@ -10,9 +10,7 @@ import json
 import os
 import pathlib
 import shutil
-import signal
 import subprocess
-import sys
 import time
 import unittest
 
@@ -30,8 +28,6 @@ BINARY = None
 
 
 def setUpModule():
-    if os.getuid() != 0:
-        raise RuntimeError("these tests make root file systems: run them as root")
     containers.build(BINARY, IMAGE)
     unittest.addModuleCleanup(docker, "image", "rm", "--force", IMAGE)
     machines.image(HOST, "sid", PACKAGES)
@@ -139,10 +135,5 @@ class Swarm(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    BINARY = sys.argv.pop(1) if len(sys.argv) > 1 else ""
-    if not os.access(BINARY, os.X_OK):
-        sys.exit(f"'{BINARY}' is no executable: run `make deploy-test`, which builds it")
-    # After an interrupt, the running story ends first, and its containers with it.
-    unittest.installHandler()
-    signal.signal(signal.SIGTERM, signal.getsignal(signal.SIGINT))
+    BINARY = containers.begin_stories()
     unittest.main(verbosity=2)

@@ -1,6 +1,6 @@
 """Stories of the service: systemd as PID 1 of a container, and our unit.
 
-    systemd.py BINARY [TEST…]
+    python3 -m tests.deploy.systemd BINARY [TEST…]
 
 A node in another container watches what becomes of the service. The last story stops the
 services of several machines, and needs Go for its clients.
@@ -10,8 +10,6 @@ import json
 import os
 import pathlib
 import shutil
-import signal
-import sys
 import time
 import unittest
 
@@ -29,8 +27,6 @@ BINARY = None
 
 
 def setUpModule():
-    if os.getuid() != 0:
-        raise RuntimeError("these tests make root file systems: run them as root")
     containers.build(BINARY, IMAGE)
     unittest.addModuleCleanup(docker, "image", "rm", "--force", IMAGE)
     # Later releases cannot run with the first version of control groups.
@@ -222,10 +218,5 @@ class Stops(Story):
 
 
 if __name__ == "__main__":
-    BINARY = sys.argv.pop(1) if len(sys.argv) > 1 else ""
-    if not os.access(BINARY, os.X_OK):
-        sys.exit(f"'{BINARY}' is no executable: run `make deploy-test`, which builds it")
-    # After an interrupt, the running story ends first, and its containers with it.
-    unittest.installHandler()
-    signal.signal(signal.SIGTERM, signal.getsignal(signal.SIGINT))
+    BINARY = containers.begin_stories()
     unittest.main(verbosity=2)

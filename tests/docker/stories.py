@@ -1,6 +1,6 @@
 """Tests of containers, with the real Docker Engine, the real Dockerfile and separate networks.
 
-    stories.py BINARY [TEST…]
+    python3 -m tests.docker.stories BINARY [TEST…]
 
 `make docker` builds the static binary and runs these tests. They build an image for the
 run. At the end they remove the image, the containers and the networks, each by its id
@@ -19,7 +19,6 @@ import select
 import shutil
 import signal
 import subprocess
-import sys
 import time
 import unittest
 
@@ -32,8 +31,6 @@ BINARY = None
 
 
 def setUpModule():
-    if os.getuid() != 0:
-        raise RuntimeError("these tests chown keys and make namespaces: run them as root")
     containers.build(BINARY, IMAGE)
     unittest.addModuleCleanup(docker, "image", "rm", IMAGE)
 
@@ -336,10 +333,5 @@ def screen(master):
 
 
 if __name__ == "__main__":
-    BINARY = sys.argv.pop(1) if len(sys.argv) > 1 else ""
-    if not os.access(BINARY, os.X_OK):
-        sys.exit(f"'{BINARY}' is no executable: run `make docker`, which builds it")
-    # After an interrupt, let the running test finish, so that it removes its containers.
-    unittest.installHandler()
-    signal.signal(signal.SIGTERM, signal.getsignal(signal.SIGINT))
+    BINARY = containers.begin_stories()
     unittest.main(verbosity=2)

@@ -52,7 +52,7 @@ def until(condition, timeout_s):
     return condition()
 
 
-@case(9, "four packets of strangers, whose clocks show 1970, stop no write")
+@case("four packets of strangers, whose clocks show 1970, stop no write")
 def strangers_behind(case):
     _, nodes = three(case)
     for node in nodes:
@@ -66,7 +66,7 @@ def strangers_behind(case):
     case.must(all(status == 201 for status, _ in answers), f"every node writes: {said}")
 
 
-@case(9, "six clocks of strangers and one entry from ten days ahead destroy nothing")
+@case("six clocks of strangers and one entry from ten days ahead destroy nothing")
 def strangers_ahead(case):
     _, nodes = three(case)
     keep(case, nodes)
@@ -83,7 +83,7 @@ def strangers_ahead(case):
     case.must(held == [404] * 3, f"nobody takes it in: {held}")
 
 
-@case(9, "not even a majority of live members with wrong clocks makes a ttl run out")
+@case("not even a majority of live members with wrong clocks makes a ttl run out")
 def members_ahead(case):
     cluster = case.cluster()
     node = cluster.start()
@@ -110,7 +110,7 @@ def members_ahead(case):
         sybil.end()
 
 
-@case(9, "--clock-ahead-max 0s is refused with a message")
+@case("--clock-ahead-max 0s is refused with a message")
 def no_bound(case):
     log = case.dir / "refused.log"
     process = case.spawn([case.binary, "run", "--clock-ahead-max", "0s"], str(log))
@@ -120,7 +120,7 @@ def no_bound(case):
     case.must(exit_code in (2, 78) and "clock-ahead-max" in text, f"refused: exit {exit_code}")
 
 
-@case(12, "a node whose clock is ahead of its peers' publishes nothing: 503 clock_ahead")
+@case("a node whose clock is ahead of its peers' publishes nothing: 503 clock_ahead")
 def published_ahead(case):
     cluster = case.cluster()
     node = cluster.start()
@@ -137,7 +137,7 @@ def published_ahead(case):
         sybil.end()
 
 
-@case(12, "an event from the future is not taken in, and its node is named once")
+@case("an event from the future is not taken in, and its node is named once")
 def event_ahead(case):
     _, nodes = three(case)
     origin = os.urandom(16)
@@ -153,7 +153,7 @@ def event_ahead(case):
     case.must(kept == 0 and len(named) == 1, f"named once, not taken in: {len(named)}, {kept}")
 
 
-@case(13, "a node that starts again tells the events of before as replayed, in log and list")
+@case("a node that starts again tells the events of before as replayed, in log and list")
 def replayed(case):
     cluster, nodes = three(case, data=True)
     for name in ("one", "two"):

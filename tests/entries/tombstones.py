@@ -73,7 +73,7 @@ def started(stage, cluster, *flags, **where):
     return node
 
 
-@case(10, "a million bytes for values are not used up by what was deleted, or has run out")
+@case("a million bytes for values are not used up by what was deleted, or has run out")
 def values_go_on(stage):
     cluster = stage.cluster(own_addresses=False)
     ann = started(stage, cluster, *ALONE, "--shared-memory", "1MiB")
@@ -85,7 +85,7 @@ def values_go_on(stage):
     stage.must(status == 201, f"a value of 500,000 bytes after that: {status}")
 
 
-@case(10, "a tombstone takes at most 120 bytes of the process's own memory")
+@case("a tombstone takes at most 120 bytes of the process's own memory")
 def cost(stage):
     """The memory for each of the second 200,000 tombstones. By then, all buffers
     have their final size.
@@ -105,7 +105,7 @@ def cost(stage):
                f"{count:,} keys of 32 bytes put once and deleted: {each:.0f} bytes each, counted {counted_each:.0f}; at most 120")
 
 
-@case(10, "a full budget says what is full and what helps, and values go on")
+@case("a full budget says what is full and what helps, and values go on")
 def full(stage):
     cluster = stage.cluster(own_addresses=False, data=True)
     small = (*ALONE, "--tombstone-memory", "1MiB")

@@ -17,9 +17,12 @@ import json
 import os
 import pathlib
 import shutil
+import signal
 import subprocess
+import sys
 import tempfile
 import time
+import unittest
 
 from tests.harness import lab
 from tests.harness.nodes import FellShort, Node
@@ -187,6 +190,19 @@ class Project:
         if done.returncode != 0:
             raise lab.CannotRun(f"{' '.join(map(str, argv))}: {done.stderr.strip()}")
         return done.stdout
+
+
+def begin_stories() -> str:
+    """Prepares this process for tests with containers. Takes the static binary from its arguments."""
+    binary = sys.argv.pop(1) if len(sys.argv) > 1 else ""
+    if not os.access(binary, os.X_OK):
+        sys.exit(f"'{binary}' is no executable: run `make docker` or `make deploy-test`, which build it")
+    if os.getuid() != 0:
+        sys.exit("these tests chown keys and make namespaces: run them as root")
+    # After an interrupt, let the running test finish, so that it removes its containers.
+    unittest.installHandler()
+    signal.signal(signal.SIGTERM, signal.getsignal(signal.SIGINT))
+    return binary
 
 
 def build(binary, image):

@@ -239,7 +239,7 @@ def hosts(show, count, bridge=BRIDGE, **options):
     return [Host(show, number, bridge=bridge, **options) for number in range(1, count + 1)]
 
 
-def wait_for(what, condition, timeout_s):
+def wait_for(what, condition, timeout_s=20):
     """Waits until `condition()` is true. Returns its value."""
     deadline = time.monotonic() + timeout_s
     while time.monotonic() < deadline:

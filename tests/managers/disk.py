@@ -102,7 +102,7 @@ def again(case, cluster, node, before, keys, token=True):
     return node
 
 
-@case(8, "an error is not an absence: three managers whose raft directories do not answer create no second cluster")
+@case("an error is not an absence: three managers whose raft directories do not answer create no second cluster")
 def raft_does_not_answer(case):
     if os.getuid() != 0:
         raise lab.CannotRun("root, to run nodes as an ordinary user")
@@ -156,7 +156,7 @@ def raft_does_not_answer(case):
               "the same three lead the same cluster on, with a higher token")
 
 
-@case(8, "an error is not an absence: every call on raft, the promises, the state and the entries, five errors")
+@case("an error is not an absence: every call on raft, the promises, the state and the entries, five errors")
 def calls_fail(case):
     lab.need("strace", "apt-get install strace")
     cluster, node, before = alone(case)
@@ -187,7 +187,7 @@ def calls_fail(case):
     again(case, cluster, node, before, {"kept"})
 
 
-@case(11, "a directory that is gone is not durable: removed, then made again")
+@case("a directory that is gone is not durable: removed, then made again")
 def removed(case):
     cluster, node, before = alone(case)
     keys = {f"before/{number}" for number in range(5)}
@@ -210,7 +210,7 @@ def removed(case):
     again(case, cluster, node, before, keys)
 
 
-@case(11, "siblings: moved away, the state, an entry log or the managers' log removed or replaced by a copy")
+@case("siblings: moved away, the state, an entry log or the managers' log removed or replaced by a copy")
 def parts(case):
     cluster, node, before = alone(case)
     keys = set()
@@ -284,7 +284,7 @@ def fill(case, node, left=0):
     return ballast
 
 
-@case(14, "a disk that stays full is told once, and so is its end", namespace=True)
+@case("a disk that stays full is told once, and so is its end", namespace=True)
 def stays_full(case):
     cluster, ann = on_small_disk(case)
     cluster.data = False
@@ -319,7 +319,7 @@ def stays_full(case):
     case.must(lines == {"entries_not_stored": 1, "entries_stored": 1}, "with room again entries_stored once")
 
 
-@case(14, "so is a disk that is too full for the managers' log", namespace=True)
+@case("so is a disk that is too full for the managers' log", namespace=True)
 def too_full_for_the_log(case):
     cluster, ann = on_small_disk(case, "--expect", "1", role="manager")
     led(cluster)

@@ -12,8 +12,9 @@ import signal
 import threading
 import time
 
-from tests.harness import cases, lab
+from tests.harness import cases, lab, wire
 from tests.harness.cases import case
+from tests.harness.net import wait_for
 
 FLAGS = ("--expect", "3", "--voters-max", "3")
 
@@ -31,8 +32,8 @@ def three(stage, *options, **cluster):
     # That is a record, and changes nothing else.
     other = start(town, *FLAGS, *options, "--join", first.peer)
     town.wait_all_see_all(30)
-    until("three vote", lambda: len(voters(first)) == 3)
-    until("a confirmed read", lambda: confirmed(first))
+    wait_for("three vote", lambda: len(voters(first)) == 3)
+    wait_for("a confirmed read", lambda: confirmed(first))
     time.sleep(0.6)
     return town, managers, other
 
@@ -60,17 +61,6 @@ def ask(node, method, path, body=None, timeout_s=20):
         return answer.status, text
 
 
-def until(what, there, timeout_s=20):
-    """Waits until `there()` returns a value, and returns this value."""
-    deadline = time.monotonic() + timeout_s
-    while time.monotonic() < deadline:
-        found = there()
-        if found:
-            return found
-        time.sleep(0.02)
-    raise lab.FellShort(f"not within {timeout_s} s: {what}")
-
-
 def voters(node):
     """The ids of the voters that a node reports."""
     status, answer = ask(node, "GET", "/v1/managers")
@@ -80,29 +70,7 @@ def voters(node):
 
 def revision_of(backup):
     """The revision in a backup. It is field 4 of the body."""
-    body = backup[56:]
-    at = 0
-
-    def number():
-        nonlocal at
-        value = shift = 0
-        while True:
-            byte = body[at]
-            at += 1
-            value |= (byte & 127) << shift
-            shift += 7
-            if byte < 128:
-                return value
-    while at < len(body):
-        key = number()
-        if key & 7 == 2:
-            length = number()
-            at += length
-        elif key >> 3 == 4:
-            return number()
-        else:
-            number()
-    raise lab.FellShort("a backup without a revision")
+    return wire.fields(backup[56:])[4]
 
 
 def confirmed(node):
@@ -113,7 +81,7 @@ def confirmed(node):
 
 def acknowledged(node, target, what):
     """Writes one record. Returns the confirmed revision before it, plus one."""
-    before = until("a confirmed read", lambda: confirmed(node))
+    before = wait_for("a confirmed read", lambda: confirmed(node))
     status, answer = ask(node, "POST", f"/v1/managers/{target.id}/{what}")
     if status != 200:
         raise lab.FellShort(f"{what}: {status} {answer}")
@@ -131,7 +99,7 @@ def kill(town, *nodes):
 
 # --- entry 2 ---
 
-@case(2, "a leader that is killed and comes back in its own term is elected anew before it confirms a read")
+@case("a leader that is killed and comes back in its own term is elected anew before it confirms a read")
 def reads_nothing_old(stage):
     town, (leader, *others), other = three(stage)
     stale, reads, terms = 0, 0, []
@@ -165,7 +133,7 @@ def reads_nothing_old(stage):
         read_back = [answer for answer in answers if answer]
         reads += len(read_back)
         stale += sum(answer < expected for answer in read_back)
-        elected = until("somebody leads", lambda: town.read() or ask(leader, "GET", "/v1/leader")[1].get("name")
+        elected = wait_for("somebody leads", lambda: town.read() or ask(leader, "GET", "/v1/leader")[1].get("name")
                         and confirmed(leader) and ask(leader, "GET", "/v1/leader")[1])
         terms.append((term, elected["term"]))
         by_id = {node.id: node for node in (leader, *others)}
@@ -178,7 +146,7 @@ def reads_nothing_old(stage):
 
 # --- entry 4 ---
 
-@case(4, "recover --quorum begins from the whole own log: what was acknowledged before kill -9 is there")
+@case("recover --quorum begins from the whole own log: what was acknowledged before kill -9 is there")
 def recovers_the_whole_log(stage):
     town, managers, other = three(stage)
     survivor = managers[1]
@@ -191,12 +159,12 @@ def recovers_the_whole_log(stage):
     copy.rename(disk)
     back = start(town, *FLAGS, of=survivor)
     town.wait("the survivor is back", lambda: back.ready, 10)
-    status, answer = until("it recovers", lambda: recovered(back))
+    status, answer = wait_for("it recovers", lambda: recovered(back))
     stage.say(f"acknowledged up to revision {expected}: {status} {answer}")
     stage.must(status == 200 and answer["revision_before"] >= expected,
                f"the new cluster goes on from revision {answer.get('revision_before')}, {expected} was acknowledged")
     stage.must(answer.get("records_unknown", -1) >= 1, "it says of how many records the fate is unknown")
-    line = until("it is logged", lambda: back.read() or back.events("cluster_recovered"))[-1]
+    line = wait_for("it is logged", lambda: back.read() or back.events("cluster_recovered"))[-1]
     stage.must(line.get("records_unknown", -1) >= 1, "and logs that")
 
 
@@ -208,11 +176,11 @@ def recovered(node):
 
 # --- entry 5 ---
 
-@case(5, "one backup that is restored twice issues no token twice")
+@case("one backup that is restored twice issues no token twice")
 def restores_twice(stage):
     lone = stage.cluster(data=True, tag="-old")
     node = start(lone, "--expect", "1")
-    until("it leads", lambda: node.read() or (node.ready and confirmed(node)))
+    wait_for("it leads", lambda: node.read() or (node.ready and confirmed(node)))
     copy = ask(node, "GET", "/v1/backup")[1]
     kill(lone, node)
     copies = [copy]
@@ -239,12 +207,12 @@ def restores_twice(stage):
 
 def issued(node):
     """An upper limit for the number of revisions after the first token."""
-    return until("a confirmed read", lambda: confirmed(node)) - ask(node, "GET", "/v1/leader")[1]["revision"] + 100
+    return wait_for("a confirmed read", lambda: confirmed(node)) - ask(node, "GET", "/v1/leader")[1]["revision"] + 100
 
 
 # --- entry 6 ---
 
-@case(6, "a change that another leader may have made is said to be of unknown outcome, never 'busy'")
+@case("a change that another leader may have made is said to be of unknown outcome, never 'busy'")
 def says_unknown(stage):
     town, (leader, *others), other = three(stage)
     kill(town, *others)
@@ -255,7 +223,7 @@ def says_unknown(stage):
     # Only this node has the record. The other nodes elect another leader.
     leader.process.signal(signal.SIGSTOP)
     back = [start(town, *FLAGS, "--join", other.peer, of=node) for node in others]
-    elected = until("the others elect", lambda: town.read() or [
+    elected = wait_for("the others elect", lambda: town.read() or [
         node for node in back for line in node.events("lead_taken")], 8)
     leader.process.signal(signal.SIGCONT)
     asker.join()
@@ -267,7 +235,7 @@ def says_unknown(stage):
 
 # --- entry 7 ---
 
-@case(7, "managers with and without a data directory create no cluster together, and say so")
+@case("managers with and without a data directory create no cluster together, and say so")
 def mixed_at_first_start(stage):
     for disks in (2, 1):
         town = stage.cluster(data=False, tag=f"-mixed{disks}")
@@ -290,7 +258,7 @@ def mixed_at_first_start(stage):
         kill(town, *town.live)
 
 
-@case(7, "of three managers, one with a fast and one with a slow disk elect a leader when the third has died")
+@case("of three managers, one with a fast and one with a slow disk elect a leader when the third has died")
 def fast_and_slow(stage):
     lab.need("strace", "apt-get install strace")
     town, (leader, fast, slow), other = three(stage)
@@ -303,7 +271,7 @@ def fast_and_slow(stage):
     back = start(town, *FLAGS, "--join", leader.peer, of=slow)
     stage.binary = plain
     town.wait("the slow one is back", lambda: back.ready, 30)
-    until("it has caught up", lambda: ask(back, "GET", "/v1/leader")[1].get("name"), 30)
+    wait_for("it has caught up", lambda: ask(back, "GET", "/v1/leader")[1].get("name"), 30)
     time.sleep(3)
     kill(town, leader)
     began = time.monotonic()

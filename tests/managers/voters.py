@@ -33,7 +33,7 @@ def three(case, **options):
     return cluster, led(cluster.live, 20, voters=3)
 
 
-@case(1, "of three without a flag one is killed and started again, and the leader is stopped within a minute")
+@case("of three without a flag one is killed and started again, and the leader is stopped within a minute")
 def a_newcomer(case):
     cluster, before = three(case)
     killed = next(node for node in cluster.live if node.id != before["id"])
@@ -58,7 +58,7 @@ def a_newcomer(case):
     case.say("with a third one, three vote again")
 
 
-@case(1, "of three without a flag two are killed at once: the last one goes on alone, as a new cluster")
+@case("of three without a flag two are killed at once: the last one goes on alone, as a new cluster")
 def the_last_one(case):
     cluster, before = three(case)
     last = cluster.live[-1]
@@ -80,7 +80,7 @@ def the_last_one(case):
     case.say("two more join it, and vote")
 
 
-@case(1, "nothing of this for voters with disks: two of three that are killed are waited for")
+@case("nothing of this for voters with disks: two of three that are killed are waited for")
 def disks_are_waited_for(case):
     cluster = case.cluster(data=True)
     flags = ("--expect", "3")
@@ -106,7 +106,7 @@ def disks_are_waited_for(case):
     case.must(after["cluster_id"] == before["cluster_id"], "they come back to the same cluster")
 
 
-@case(3, "a leader that is killed between the two records of a change leaves no change half done")
+@case("a leader that is killed between the two records of a change leaves no change half done")
 def half_changed(case):
     lab.need("strace", "apt-get install strace")
     cluster = case.cluster(data=True)

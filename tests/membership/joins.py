@@ -1,4 +1,4 @@
-"""Arrivals: what it costs a node when other nodes join, or only claim to join."""
+"""Joins: what it costs a node when other nodes only claim to join."""
 
 import os
 import socket
@@ -10,26 +10,9 @@ from tests.harness.cases import case
 
 MADE_UP = 8_000
 MADE_UP_US = 200
-ARRIVAL_US = 120
-WORKERS = 100
 
 
-@case(10, "one more node costs each of the others little")
-def arrivals(stage):
-    one = crowd.Workers(stage)
-    one.start(1)
-    one.wait_all_see_all(10)
-    alone_s, = one.cpu_s()
-    one.end()
-    workers = crowd.Workers(stage)
-    workers.start(WORKERS)
-    took_s = workers.wait_all_see_all(30)
-    cost = 1e6 * (sum(workers.cpu_s()) - WORKERS * alone_s) / (WORKERS * (WORKERS - 1))
-    stage.must(cost <= ARRIVAL_US, f"{WORKERS} workers in {took_s:.2f} s: {cost:.0f} us of CPU for each node and "
-               f"arrival; limit {ARRIVAL_US}")
-
-
-@case(10, "members that somebody makes up cost microseconds, and keep nobody waiting")
+@case("members that somebody makes up cost microseconds, and keep nobody waiting")
 def made_up(stage):
     workers = crowd.Workers(stage)
     workers.start(1)

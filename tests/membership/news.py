@@ -139,7 +139,7 @@ def short(told):
 
 # --- cases ---
 
-@case(17, "a rumor of a leader at revision 2^62, or of another cluster, is believed by nobody")
+@case("a rumor of a leader at revision 2^62, or of another cluster, is believed by nobody")
 def far_news(stage):
     town = Town(stage)
     liar, before = Liar(town), town.one_leader()
@@ -175,7 +175,7 @@ def far_news(stage):
     stage.must(before["revision"] < after["revision"] <= NUMBER_MAX, f"the next one leads: {short(after)}")
 
 
-@case(17, "a rumor that is a little ahead is overruled by the leader at once")
+@case("a rumor that is a little ahead is overruled by the leader at once")
 def near_news(stage):
     town = Town(stage)
     liar, before = Liar(town), town.one_leader()
@@ -192,7 +192,7 @@ def near_news(stage):
         stage.must(took < 3_000, f"news at {lie} are overruled in {took:.0f} ms: {short(after)}")
 
 
-@case(17, "what `recover --quorum --force` ends in is understood by every node, whatever was gossiped")
+@case("what `recover --quorum --force` ends in is understood by every node, whatever was gossiped")
 def recovered(stage):
     town = Town(stage)
     liar, before = Liar(town), town.one_leader()
@@ -213,7 +213,7 @@ def recovered(stage):
     stage.must(before["revision"] + (1 << 40) < after["revision"] < 1 << 53, f"token {after['revision']}")
 
 
-@case(17, "a packet that says that a node is forgotten ends nobody, and `dui forget` still does")
+@case("a packet that says that a node is forgotten ends nobody, and `dui forget` still does")
 def forgotten(stage):
     town = Town(stage)
     liar, victim = Liar(town), town.nodes[4]
@@ -229,7 +229,7 @@ def forgotten(stage):
     stage.must((status, code) == (200, 78), f"forgotten by an operator ({status}) it ends with {code}, {took:.0f} ms later")
 
 
-@case(17, "of two nodes the one that is forgotten ends as well, on the word of the only other")
+@case("of two nodes the one that is forgotten ends as well, on the word of the only other")
 def forgotten_by_one(stage):
     cluster = stage.cluster()
     ann, bo = cluster.start(role="manager"), cluster.start()

@@ -10,7 +10,7 @@ from tests.harness.cases import case
 OWN = "10.99.0.7"
 
 
-@case(15, "an address that can never work is refused at the start, with a remedy")
+@case("an address that can never work is refused at the start, with a remedy")
 def refused_at_start(show):
     net.sh("ip", "link", "add", "d0", "type", "veth", "peer", "name", "d1")
     net.sh("ip", "address", "add", f"{OWN}/24", "brd", "+", "dev", "d0")
@@ -55,7 +55,7 @@ def start(show, bind, address):
     return node.wait(0), log.read_text().strip()
 
 
-@case(15, "a member that speaks is not crashed by refusals of the address that it tells")
+@case("a member that speaks is not crashed by refusals of the address that it tells")
 def wrong_address(show):
     cluster = show.cluster(own_addresses=False)
     healthy = [cluster.start("--role", "worker", "--name", name) for name in ("ann", "bo")]
@@ -79,7 +79,7 @@ def wrong_address(show):
                   f"`dui why` at {node.name} says so: {[line['what'] for line in story]}")
 
 
-@case(16, "forged port unreachables from a host without the key make nobody failed")
+@case("forged port unreachables from a host without the key make nobody failed")
 def forged(show):
     hosts = net.hosts(show, 4)
     cluster = net.HostCluster(show, hosts[:3], key=show.key_file())

@@ -58,7 +58,7 @@ def doctor(show, host, *flags):
 
 # --- 11: names ---
 
-@case(11, "the names that Docker gives to services are asked for, with search domains, in any case")
+@case("the names that Docker gives to services are asked for, with search domains, in any case")
 def service_names(show):
     hosts = net.hosts(show, 3)
     server = net.NameServer(show, hosts[0], "tasks.STACK_SERVICE.town", [host.ip for host in hosts])
@@ -73,7 +73,7 @@ def service_names(show):
         cluster.end()
 
 
-@case(11, "a name server at a link-local address is asked")
+@case("a name server at a link-local address is asked")
 def link_local_server(show):
     hosts = net.hosts(show, 2)
     for host in hosts:
@@ -85,7 +85,7 @@ def link_local_server(show):
     show.say("all see all")
 
 
-@case(11, "/etc/hosts is enough, and a name server that comes later is asked")
+@case("/etc/hosts is enough, and a name server that comes later is asked")
 def hosts_file(show):
     hosts = net.hosts(show, 2)
     key = show.key_file()
@@ -110,7 +110,7 @@ def hosts_file(show):
     show.say("a server that was written into resolv.conf while the nodes ran is asked")
 
 
-@case(11, "what is no name is refused at the start, by name")
+@case("what is no name is refused at the start, by name")
 def no_names(show):
     host = net.hosts(show, 1)[0]
     for name in ("tasks..web", "a" * 64 + ".town", "-web", "[seed]", "10.0.0", "fe80::1%"):
@@ -120,7 +120,7 @@ def no_names(show):
 
 # --- 12: interfaces ---
 
-@case(12, "a network where nobody gives addresses: 169.254.x.x is used")
+@case("a network where nobody gives addresses: 169.254.x.x is used")
 def made_up_addresses(show):
     hosts = net.hosts(show, 3, ipv4=False)
     for host in hosts:
@@ -133,7 +133,7 @@ def made_up_addresses(show):
         cluster.end()
 
 
-@case(12, "link-local IPv6 addresses are bound, told and joined with their interface")
+@case("link-local IPv6 addresses are bound, told and joined with their interface")
 def link_local(show):
     hosts = net.hosts(show, 3, ipv4=False)
     for host in hosts:
@@ -168,7 +168,7 @@ def link_local(show):
     show.must("'eth1'" in error, f"--join fe80::1%eth1 from eth0: {error}")
 
 
-@case(12, "an interface is found by its other names")
+@case("an interface is found by its other names")
 def other_names(show):
     hosts = net.hosts(show, 2)
     for host in hosts:
@@ -181,7 +181,7 @@ def other_names(show):
 
 # --- 13: reports of the providers ---
 
-@case(13, "a place that never answered is not working, and one of the other family is told")
+@case("a place that never answered is not working, and one of the other family is told")
 def honest_providers(show):
     hosts = net.hosts(show, 2, ipv6=True)
     cluster = net.HostCluster(show, hosts, key=show.key_file())
@@ -202,7 +202,7 @@ def honest_providers(show):
 
 # --- 14: the choice of an address ---
 
-@case(14, "a node bound by auto starts beside Docker, libvirt and their like")
+@case("a node bound by auto starts beside Docker, libvirt and their like")
 def beside_docker(show):
     hosts = net.hosts(show, 2)
     key = show.key_file()
@@ -229,7 +229,7 @@ def beside_docker(show):
         cluster.end()
 
 
-@case(14, "--bind takes a subnet: the own address in it, or an error that lists what there is")
+@case("--bind takes a subnet: the own address in it, or an error that lists what there is")
 def subnets(show):
     hosts = net.hosts(show, 2)
     hosts[0].sh("ip", "address", "add", "10.78.0.1/24", "dev", "eth0")
@@ -247,7 +247,7 @@ def subnets(show):
 
 # --- 15: dui doctor ---
 
-@case(15, "the doctor in the place of a dead node finds no phantoms")
+@case("the doctor in the place of a dead node finds no phantoms")
 def no_phantoms(show):
     hosts = net.hosts(show, 3)
     key = show.key_file()
@@ -262,7 +262,7 @@ def no_phantoms(show):
     show.must(not wrong, f"17 runs, {len(wrong)} with findings" + listed(wrong))
 
 
-@case(15, "a foreign cluster on the same network is a note, and nothing is wrong")
+@case("a foreign cluster on the same network is a note, and nothing is wrong")
 def foreign_cluster(show):
     hosts = net.hosts(show, 5)
     ours, theirs = show.key_file(), show.key_file("theirs")

@@ -16,6 +16,7 @@ import subprocess
 import time
 import unittest
 
+from tests.harness.forger import checksum
 from tests.harness.story import PEER_PORT, Story, net, setUpModule  # noqa: F401
 
 # The most additional memory of a node during a crowd. 1,024 streams at a time
@@ -602,13 +603,6 @@ def readdress(host, address):
 
 def host_port(address):
     return f"[{address}]:{PEER_PORT}" if ":" in address else f"{address}:{PEER_PORT}"
-
-
-def checksum(data):
-    data += b"\0" * (len(data) % 2)
-    total = sum(struct.unpack(f">{len(data) // 2}H", data))
-    total = (total >> 16) + (total & 0xFFFF)
-    return ~(total + (total >> 16)) & 0xFFFF
 
 
 if __name__ == "__main__":

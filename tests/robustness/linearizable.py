@@ -34,7 +34,7 @@ def main(show):
         mistake = histories.Recording(town, "mistake", stale=True)
         lab.pause(MISTAKE_S)
         _, said = mistake.end(program)
-        show.must(histories.violations(said) > 0, f"reads without the leader are found within {MISTAKE_S} s: {said[-1]}")
+        show.must(histories.violations(said), f"reads without the leader are found within {MISTAKE_S} s: {said[-1]}")
         play(show, town, program)
 
 

@@ -27,7 +27,7 @@ def cpu_s(node):
 
 # --- 4 ---
 
-@case(4, "a flood of packets from made-up senders keeps nobody from API, streams and peers")
+@case("a flood of packets from made-up senders keeps nobody from API, streams and peers")
 def flood(show):
     hosts = net.hosts(show, 4)
     # Without this route, the nodes could not answer the forged senders.
@@ -67,7 +67,7 @@ def flood(show):
     show.must(len(refused) <= 60, f"{len(refused)} refusals are logged")
 
 
-@case(4, "a beacon that somebody recorded is greeted once, however often it is sent")
+@case("a beacon that somebody recorded is greeted once, however often it is sent")
 def beacons(show):
     hosts = net.hosts(show, 4)
     cluster = net.HostCluster(show, hosts[:3], key=show.key_file())
@@ -133,7 +133,7 @@ def questions(node_id):
             yield what, wire.packet("dui", sender, parts)
 
 
-@case(5, "in clear, no packet draws more than three times its bytes to where nobody has asked")
+@case("in clear, no packet draws more than three times its bytes to where nobody has asked")
 def amplifies(show):
     hosts = net.hosts(show, 4)
     cluster = net.HostCluster(show, hosts[:3])
@@ -169,7 +169,7 @@ def amplifies(show):
 
 # --- 8 ---
 
-@case(8, "a prober has few lines in the log, called what it is, and hides nobody else")
+@case("a prober has few lines in the log, called what it is, and hides nobody else")
 def prober(show):
     hosts = net.hosts(show, 4)
     cluster = net.HostCluster(show, hosts[:2], key=show.key_file())
