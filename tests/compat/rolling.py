@@ -56,6 +56,19 @@ class Rolling:
         self.judge_shared(writers)
         self.release_gets_no_copy(third)
 
+    def play_at_once(self):
+        """All managers end together, one by kill -9, and start again with this build."""
+        fleet, (first, *others) = self.fleet, self.fleet.hosts
+        self.write()
+        self.compare("the release runs alone")
+        fleet.crash(first)
+        for host in others:
+            fleet.stop(host)
+        for host in fleet.hosts:
+            fleet.start(host, self.new)
+        self.compare("all managers have started again with this build")
+        self.compare("this build has written more")
+
     def catch_up_by_snapshot(self, host, program, leader, batch=None):
         fleet = self.fleet
         fleet.lead(leader)
@@ -72,6 +85,7 @@ class Rolling:
         fleet.wait_whole()
         for host in fleet.voters:
             fleet.lead(host)
+            eventually("all nodes name the same members and leader", lambda: all_agree(fleet))
             leader, views = fleet.get(host, "/v1/leader"), fleet.get(host, "/v1/views")["views"]
             ids = [leader["cluster_id"], *(fleet.node(one).id for one in fleet.hosts)]
             wrong += contents.differences(self.ids or ids, ids, "ids")
@@ -149,6 +163,16 @@ class Rolling:
         fleet.start(host, self.new)
         self.ids = None
         self.compare("that manager is upgraded, and votes")
+
+
+def all_agree(fleet):
+    def view(node):
+        alive = {member["id"] for member in node.get("/v1/members")["members"] if member["state"] == "alive"}
+        leader = node.get("/v1/leader")
+        return alive, [leader[field] for field in ("state", "id", "revision", "cluster_id")]
+
+    expected = {node.id for node in fleet.cluster.live}, view(fleet.node(fleet.leader()))[1]
+    return all(view(node) == expected for node in fleet.cluster.live)
 
 
 def raised(fleet):

@@ -11,7 +11,7 @@ from tests.compat.rolling import Rolling
 from tests.harness import lab, net, verdict
 from tests.robustness.fleet import Fleet, binary
 
-WAYS = ["rolling", "early-writes"]
+WAYS = ["rolling", "at-once", "early-writes"]
 
 
 def main(show, options):
@@ -36,6 +36,8 @@ def upgrade(show, way, release, old, new):
     fleet.begin()
     if way == "rolling":
         Rolling(fleet, release, old, new).play()
+    elif way == "at-once":
+        Rolling(fleet, release, old, new).play_at_once()
     else:
         early_writes.play(fleet, release, new)
 

@@ -111,16 +111,6 @@ def binary():
     return str(target() / f"{os.uname().machine}-unknown-linux-gnu" / "release" / "dui")
 
 
-def old_binary(show, before):
-    """The build before: `DUI_OLD`, or this commit, built once below the target directory."""
-    named = os.environ.get("DUI_OLD")
-    if named:
-        if not os.access(named, os.X_OK):
-            raise CannotRun(f"DUI_OLD={named} is no executable")
-        return named
-    return build_commit(show.say, before)
-
-
 def build_commit(say, before, *flags):
     """Builds a commit once below the target directory, with these flags of cargo. Returns its binary."""
     tree = target().resolve() / f"before-{before}"

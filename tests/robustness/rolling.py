@@ -4,17 +4,16 @@ Each one gets SIGTERM, and starts again with the same data. The next one follows
 etcd, which tries again after an error, and one of dui put 500 times a second, and have leases and locks. A hundred
 watches are told of other changes. `etcd-load` has these clients, in `keep.go` and `exact.go`.
 
-Then the same is done as an upgrade: the nodes begin with the commit `BEFORE`, or with the binary that `DUI_OLD` names.
+Then the same is done as an upgrade: the nodes begin with the latest release.
 """
 
 import json
 import signal
 import time
 
+from tests.compat.releases import RELEASES
 from tests.harness import lab, net, nodes, stores, verdict
 
-# An earlier build that has locks.
-BEFORE = "d318ebe6"
 MANAGERS = WORKERS = 3
 LEASES = 1_000
 LOCKS = LEASES // 10
@@ -29,7 +28,7 @@ PAUSE_S = 3
 
 def main(show):
     loader = stores.Loader(show)
-    old, new = lab.old_binary(show, BEFORE), lab.binary()
+    old, new = RELEASES[-1].binary(show.say), lab.binary()
     lab.enter_namespace()
     for name, first in (("restart", new), ("upgrade", old)):
         show.say(f"     {name}:")
