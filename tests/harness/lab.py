@@ -1,6 +1,7 @@
-"""The lab: the common functions of all shows.
+"""The lab: the common functions of all tests and benchmarks.
 
-A show starts nodes with the release binary, does the same thing to them many times, and
+A show is one run of a benchmark or a long test.
+It starts nodes with the release binary, does the same thing to them many times, and
 checks their reports. It disturbs the nodes as little as possible. Each node writes its
 JSON log to a file in memory. The show reads the times of events from these files
 afterwards. `ts` in the log and `time.time()` in a show use the same clock. During a
