@@ -17,6 +17,10 @@ after the language. They are not visible on the page:
     sh,cluster          first starts a cluster of three managers, if there is none
     sh,given=NAME       first ends everything, and prepares what the page assumes: see given.py
     sh,yes              has a terminal, in which the reader answers a question with "y"
+    sh,path=hosts       only for a reader with three hosts
+    sh,path=local       only for a reader with one machine. A page with such a block runs a
+                        second time for this reader, whose bo and cy are terminals on ann
+    console,fails       the commands exit with 1, and print every line that the page shows
     go,file=NAME        a file that the reader writes, in any language
 
 In a `console` block, a line `^C` ends the last command of this terminal that still
@@ -29,18 +33,15 @@ words. An HTTP error lets curl fail. xtask/src/links.rs checks the links.
 import contextlib
 import dataclasses
 import functools
-import json
 import os
 import pathlib
 import pty
 import re
-import shutil
 import signal
 import subprocess
 import sys
 import time
 import unittest
-import zipfile
 
 from tests.docs.given import GIVEN
 from tests.harness.story import Story, binary, lab, net, setUpModule  # noqa: F401
@@ -193,7 +194,36 @@ if [[ -e "$STATE" ]]; then . "$STATE"; cd "$PWD"; fi
 class Pages(Story):
     """One test for each page that has commands."""
 
-    def follow(self, path):
+    def follow(self, path, reader):
+        self.open_terminals(reader)
+        for block in blocks(path):
+            if block.values("path") in ([], [reader]):
+                self.place = f"{path.relative_to(REPO)}:{block.line}"
+                self.do(block)
+        self.stop()
+
+    def test_the_version_check_of_an_upgrade_tells_builds_of_one_version_apart(self):
+        self.open_terminals("hosts")
+        self.place = "docs/upgrade.md"
+        ann, cy = self.terminals["ann"], self.terminals["cy"]
+        new = ann.run("dui --version")[1].removeprefix("dui ").strip()
+        old = re.sub(r"(?<=\()[0-9a-f]+", lambda commit: "0" * len(commit[0]), new)
+        self.assertNotEqual(old, new, "`dui --version` names no commit")
+        other_build = cy.home / "dui"
+        other_build.write_bytes(pathlib.Path(binary()).read_bytes().replace(new.encode(), old.encode()))
+        other_build.chmod(0o755)
+        self.type(cy, 'export PATH="$PWD:$PATH"', [])
+        self.start_cluster()
+        [(check, shown)] = [step for block in blocks(REPO / self.place) if block.runs
+                            for step in block.steps() if "VERSION" in "".join(step[1])]
+
+        def builds():
+            return dict(re.findall(r"(?m)^(\w+) .* (\S+ \(\S+\))$", ann.run(check)[1]))
+
+        self.type(ann, check, shown)
+        self.eventually("each node shows its build", lambda: builds() == {"ann": new, "bo": new, "cy": old}, PATIENCE_S)
+
+    def open_terminals(self, reader):
         town = self.stage.dir
         self.bridge = f"t{Story.count}"
         net.network(self.bridge)
@@ -204,23 +234,19 @@ class Pages(Story):
         (town / ".curlrc").write_text("fail-with-body\nno-progress-meter\n")
         (town / "bin").mkdir()
         (town / "bin/dui").symlink_to(pathlib.Path(binary()).resolve())
-        publish_go_client(town / "published")
         common = {name: value for name, value in os.environ.items() if not name.startswith(("DUI_", "GO"))}
         common |= {"PATH": f"{town}/bin:{os.environ['PATH']}:{ETCD}", "TOWN": str(town), "GOSUMDB": "off",
                    "CURL_HOME": str(town), "XDG_CONFIG_HOME": str(town / "config"),
-                   "GOPROXY": f"file://{town}/published", "GOMODCACHE": str(town / "modules")}
+                   "GOPROXY": "off", "CHECKOUT": str(REPO), "GOMODCACHE": str(town / "modules")}
         self.terminals = {}
         self.addCleanup(self.end)
         for name in HOSTS:
             (town / name).mkdir()
             (town / f"{name}.lib").mkdir()
-        for name, host in {**dict(zip(HOSTS, HOSTS)), "second": "ann"}.items():
+        for name in (*HOSTS, "second"):
+            host = name if reader == "hosts" and name in HOSTS else "ann"
             self.terminals[name] = Terminal(hosts[host], town, name, {**common, "HOST": host})
         self.is_cluster = False
-        for block in blocks(path):
-            self.place = f"{path.relative_to(REPO)}:{block.line}"
-            self.do(block)
-        self.stop()
 
     def do(self, block):
         """Runs one code block, or writes its file."""
@@ -241,7 +267,7 @@ class Pages(Story):
         for name in HOSTS if "each" in block.words else named:
             self.terminals[name].confirms = "yes" in block.words
             for command, shown in block.steps():
-                self.type(self.terminals[name], command, shown)
+                self.type(self.terminals[name], command, shown, fails="fails" in block.words)
 
     def start_cluster(self):
         """Starts a manager on each host."""
@@ -253,13 +279,13 @@ class Pages(Story):
         self.type(self.terminals["ann"], "dui leader", [])
         self.is_cluster = True
 
-    def type(self, terminal, command, shown):
+    def type(self, terminal, command, shown, fails=False):
         """Types a command, and waits until it has printed the lines on the page.
 
         If the command ends without these lines, it is typed again. A new
         cluster may need some time.
         """
-        wanted = promised(shown)
+        wanted = shown if fails else promised(shown)
         if command in KEYS:
             output = terminal.press(command)
             self.assertEqual(missing(wanted, output), [], f"{self.place}: {command}\n{output}")
@@ -272,7 +298,7 @@ class Pages(Story):
         while True:
             code, output = (process.poll(), file.read_text(errors="replace")) if lasts else terminal.run(command)
             lacks = missing(wanted, output)
-            if code == (None if lasts else 0) and not lacks:
+            if code == (None if lasts else int(fails)) and not lacks:
                 return
             if time.monotonic() > end or (lasts and code is not None):
                 self.fail(f"{self.place}: {command}\nexit code {code}, without the lines {lacks}:\n{output}")
@@ -306,28 +332,16 @@ def missing(wanted, output):
     return [shown for shown in wanted if not any(fits(shown, line) for line in output.splitlines())]
 
 
-def publish_go_client(directory):
-    """Copies the Go client to a place where `go get` finds it."""
-    source, module, version = REPO / "clients/go", "github.com/buming/dui/clients/go", "v0.1.0"
-    place = directory / module / "@v"
-    place.mkdir(parents=True)
-    (place / "list").write_text(f"{version}\n")
-    (place / f"{version}.info").write_text(json.dumps({"Version": version}))
-    shutil.copy(source / "go.mod", place / f"{version}.mod")
-    with zipfile.ZipFile(place / f"{version}.zip", "w") as file:
-        for path in source.rglob("*"):
-            if path.is_file():
-                file.write(path, f"{module}@{version}/{path.relative_to(source)}")
-
-
-def test_of(path):
-    return lambda self: self.follow(path)
+def test_of(path, reader):
+    return lambda self: self.follow(path, reader)
 
 
 for page in PAGES:
     if any(block.runs for block in blocks(page)):
         name = re.sub(r"\W", "_", str(page.relative_to(REPO).with_suffix("")))
-        setattr(Pages, f"test_{name}", test_of(page))
+        setattr(Pages, f"test_{name}", test_of(page, "hosts"))
+        if any("local" in block.values("path") for block in blocks(page)):
+            setattr(Pages, f"test_{name}_on_one_machine", test_of(page, "local"))
 
 
 # --- checks that need no node ---
