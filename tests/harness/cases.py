@@ -32,6 +32,8 @@ def run(name, about):
     parser = argparse.ArgumentParser(description=about)
     parser.add_argument("--only", nargs="+", choices=[function.__name__ for _, _, function in CASES])
     only = parser.parse_args().only
+    if only:
+        verdict.trial("--only leaves out cases")
 
     def main(show):
         show.binary = lab.binary()

@@ -24,7 +24,7 @@ import tempfile
 import time
 import unittest
 
-from tests.harness import lab
+from tests.harness import lab, verdict
 from tests.harness.nodes import FellShort, Node
 
 # The user of the image. Only this user may read the key.
@@ -225,6 +225,7 @@ def need_image():
         subprocess.run(["make", "--silent", "image"], cwd=lab.REPO, check=True)
     if subprocess.run(["docker", "image", "inspect", "dui"], capture_output=True).returncode != 0:
         raise lab.CannotRun("there is no image `dui`, or no Docker Engine answers: run `make image`")
+    verdict.tested("docker", "run", "--rm", "--network", "none", "--entrypoint", "/dui", "dui")
 
 
 class Load:

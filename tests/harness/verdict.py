@@ -1,23 +1,33 @@
 """Verdict: runs a benchmark or a long test, records its checks, and says whether it holds.
 
 The exit code is 0 if the program passes, 1 if it fails, and 2 if it cannot run. Its
-whole output is stored in `target/out/NAME.txt`.
+whole output is stored in `target/out/NAME.txt`, and its result in `target/out/NAME.json`.
 """
 
 import datetime
+import functools
 import os
-import platform
+import pathlib
+import shlex
 import shutil
 import signal
 import statistics
 import subprocess
 import sys
+import traceback
+from collections.abc import Sequence
 
 from tests.harness.lab import REPO, CannotRun, Stage, binary, enter_namespace, out
 from tests.harness.nodes import Cluster, FellShort
+from tests.harness.result import HOLDS, Figure, Result, Samples, hardware
 
+FAILURE_CHARS_MAX = 240
 # The reasons why this run is only a trial. See `amount`.
-_trials = []
+_trials: list[str] = []
+_versions: list[str] = []
+_peers: dict[str, str] = {}
+# The variables that have changed the size of this run.
+_variables: dict[str, str] = {}
 
 
 class Show(Stage):
@@ -26,14 +36,29 @@ class Show(Stage):
     def __init__(self, name, limits):
         super().__init__(name)
         self.name = name
+        self.limits = list(limits)
+        self.checks = 0
         self.failures = []
+        self.figures = []
+        self.checkout = checkout()
+        # If this run is killed, the result of an earlier run must not pass for its own.
+        (out() / f"{name}.json").unlink(missing_ok=True)
         self._file = open(out() / f"{name}.txt", "w", encoding="utf-8")
         now = datetime.datetime.now(datetime.timezone.utc)
-        self.say(f"# {name} · {now:%Y-%m-%d %H:%M:%S} UTC · commit {commit()}")
-        self.say(f"# {platform.system()} {platform.release()} {platform.machine()} · "
-                 f"{len(os.sched_getaffinity(0))} cores")
+        self.say(f"# {name} · {now:%Y-%m-%d %H:%M:%S} UTC · {hardware()}")
         for limit in limits:
             self.say(f"# limit: {limit}")
+
+    @property
+    def binary(self) -> str:
+        """The dui under test. The result names every binary that is assigned here."""
+        return self._binary
+
+    @binary.setter
+    def binary(self, path: str) -> None:
+        self._binary = path
+        if path:
+            tested(str(path))
 
     def say(self, text=""):
         """Prints a line, and stores it."""
@@ -44,6 +69,7 @@ class Show(Stage):
     def must(self, holds, text):
         """Records whether a condition holds."""
         self.say(f"{'ok  ' if holds else 'SHORT'} {text}")
+        self.checks += 1
         if not holds:
             self.failures.append(text)
 
@@ -62,11 +88,19 @@ class Show(Stage):
             tests.wait()
         self.must(tests.returncode == 0, what)
 
-    def judge(self, what, samples, unit, median_max=None, worst_max=None):
-        """Prints every sample. Checks that the median and the largest sample
+    def figure(self, table: str, what: str, unit: str, ours: Sequence[float],
+               peer: str = "", theirs: Sequence[float] = ()) -> None:
+        """Prints the samples of dui and of a peer, and records them for a table of docs/benchmarks.md."""
+        for label, samples in ((what, ours), (f"{what}: {peer}", theirs)):
+            if samples:
+                self.say(f"     {label}: " + " ".join(f"{sample:,.2f}" for sample in samples) + f" {unit}")
+        self.figures.append(Figure(table, what, unit, Samples.of(ours), peer, Samples.of(theirs) if peer else None))
+
+    def judge(self, what, samples, unit, median_max=None, worst_max=None, table="", peer="", theirs=()):
+        """Records a figure. Checks that the median and the largest sample
         are within their limits.
         """
-        self.say(f"     {what}: " + " ".join(f"{sample:.1f}" for sample in samples) + f" {unit}")
+        self.figure(table, what, unit, samples, peer, theirs)
         median, worst = statistics.median(samples), max(samples)
         summary = f"{what}: median {median:.1f}, worst {worst:.1f} {unit} of {len(samples)}"
         if median_max is not None:
@@ -88,6 +122,19 @@ class Show(Stage):
             cluster.start("--join", seed.peer)
         cluster.wait_all_see_all(60)
         return cluster
+
+    def result(self) -> Result:
+        is_benchmark = pathlib.Path(sys.argv[0]).parent.name == "bench"
+        command = ["make", *(("bench", f"BENCH={self.name}") if is_benchmark else ("soak", f"SOAK={self.name}"))]
+        if sys.argv[1:] and (module := sys.modules["__main__"].__spec__):
+            command = ["python3", "-m", module.name, *sys.argv[1:]]
+        failures = [" ".join(text.replace(f"{self.dir}/", "").replace(f"{REPO}/", "").split())[:FAILURE_CHARS_MAX]
+                    for text in self.failures]
+        return Result(
+            name=self.name, command=shlex.join([*map("=".join, _variables.items()), *command]),
+            date=datetime.date.today().isoformat(), hardware=hardware(), versions=list(dict.fromkeys(_versions)),
+            checkout=self.checkout, peers=_peers, conditions=self.limits, checks=self.checks, failures=failures,
+            trials=_trials, figures=self.figures)
 
     def end(self):
         """Ends every process of the show. Keeps the logs only if the show has failed."""
@@ -111,19 +158,35 @@ def run(name, main, limits, namespace=True):
             show.binary = binary()
             enter_namespace()
         main(show)
-        for trial in _trials:
-            show.must(False, trial)
+        if not (show.checks or show.figures):
+            show.must(False, "nothing was checked or measured")
     except FellShort as short:
         show.must(False, str(short))
     except KeyboardInterrupt:
-        show.must(False, "interrupted before the end")
-    except (CannotRun, OSError, subprocess.CalledProcessError) as missing:
-        show.say(f"cannot run: {missing}")
-        sys.exit(2)
+        trial("interrupted before the end")
+    except Exception as error:
+        # After the preparation, an error of the system is a finding: a dead node refuses connections.
+        is_preparing = not (show.processes or show.checks or show.figures)
+        is_missing = is_preparing and isinstance(error, OSError | subprocess.CalledProcessError)
+        if (is_missing or isinstance(error, CannotRun)) and not show.failures:
+            show.say(f"cannot run: {error}")
+            sys.exit(2)
+        show.say(traceback.format_exc())
+        show.must(False, f"ended early: {error!r}")
     finally:
         show.end()
-    show.say(f"{name}: " + ("FALLS SHORT" if show.failures else "holds"))
-    sys.exit(1 if show.failures else 0)
+    result = show.result()
+    result.write(out())
+    for line in (*result.versions, *result.peers.values(), *result.trials):
+        show.say(f"# {line}")
+    show.say(f"{name}: {result.verdict}")
+    sys.exit(0 if result.verdict == HOLDS else 1)
+
+
+def trial(reason: str) -> None:
+    """Marks this run as less than a full one. It cannot hold, and its result is not published."""
+    if reason not in _trials:
+        _trials.append(reason)
 
 
 def amount(variable, full):
@@ -131,14 +194,35 @@ def amount(variable, full):
     `full`, the run is only a trial, and the show does not hold.
     """
     value = float(os.environ.get(variable, full))
+    if value != full:
+        _variables[variable] = f"{value:g}"
     if value < full:
-        _trials.append(f"{variable}={value:g} makes this a trial: {full:g} count")
+        trial(f"{variable}={value:g} makes this a trial: {full:g} count")
     return value
 
 
-def commit():
-    """The current commit. Also says whether files differ from it."""
-    def git(*args):
-        return subprocess.run(["git", *args], cwd=REPO, capture_output=True, text=True).stdout.strip()
-    changed = git("status", "--porcelain", "--untracked-files=no")
-    return (git("rev-parse", "--short=12", "HEAD") or "unknown") + (" with changes" if changed else "")
+def scaled(full: int, least: int = 1) -> int:
+    """A count or a duration of a benchmark. `BENCH_SCALE=0.1` makes it a tenth, for a trial."""
+    return max(least, round(full * amount("BENCH_SCALE", 1)))
+
+
+@functools.cache
+def tested(*command: str) -> None:
+    """Records the version of the dui that this command starts."""
+    _versions.append(subprocess.check_output([*command, "--version"], text=True).strip())
+
+
+@functools.cache
+def peer(name: str, *command: str) -> None:
+    """Records the first line that this command prints as the version of another program."""
+    # wrk prints its version, and exits with 1.
+    said = subprocess.run(command, stdout=subprocess.PIPE, text=True).stdout.partition("\n")[0]
+    if not said:
+        raise CannotRun(f"`{shlex.join(command)}` prints no version")
+    _peers[name] = said
+
+
+def checkout() -> str:
+    """The commit of this repository, with a + if files differ from it."""
+    describe = ["git", "describe", "--always", "--abbrev=12", "--exclude=*", "--dirty=+"]
+    return subprocess.run(describe, cwd=REPO, capture_output=True, text=True).stdout.strip() or "unknown"

@@ -32,11 +32,13 @@ def main(show):
         process.start()
         parts.append((process, near))
     for process, near in parts:
-        lines, failures = near.recv()
+        lines, checks, failures, figures = near.recv()
         process.join()
         for line in lines:
             show.say(line)
+        show.checks += checks
         show.failures += failures
+        show.figures += figures
 
 
 def play_alone(show, cluster, far):
@@ -52,7 +54,7 @@ def play_alone(show, cluster, far):
         show.must(False, str(short))
     finally:
         show.end_processes()
-        far.send((lines, show.failures))
+        far.send((lines, show.checks, show.failures, show.figures))
 
 
 def play(show, what, size, durable):

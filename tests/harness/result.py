@@ -1,0 +1,93 @@
+"""Result: what one run of a benchmark or a long test found, and under which conditions."""
+
+import dataclasses
+import json
+import os
+import pathlib
+import platform
+import re
+import statistics
+import typing
+from collections.abc import Sequence
+
+HOLDS, FALLS_SHORT, TRIAL = "holds", "falls short", "only a trial"
+
+
+@dataclasses.dataclass(frozen=True)
+class Samples:
+    median: float
+    lowest: float
+    highest: float
+    count: int
+
+    @classmethod
+    def of(cls, values: Sequence[float]) -> typing.Self:
+        return cls(round(statistics.median(values), 4), round(min(values), 4), round(max(values), 4), len(values))
+
+
+@dataclasses.dataclass(frozen=True)
+class Figure:
+    """A quantity of dui, and perhaps of a peer. `table` names its place in docs/benchmarks.md."""
+
+    table: str
+    what: str
+    unit: str
+    ours: Samples
+    peer: str = ""
+    theirs: Samples | None = None
+
+    @property
+    def more_is_better(self) -> bool:
+        """Only a rate of requests is a gain. All other units measure a cost."""
+        return self.unit == "/s"
+
+
+@dataclasses.dataclass
+class Result:
+    name: str
+    command: str
+    date: str
+    hardware: str
+    #: What each tested binary printed for `--version`.
+    versions: list[str]
+    #: The commit of the scripts, and of the simulators and examples that they build.
+    checkout: str
+    #: What each peer or load program printed as its version.
+    peers: dict[str, str]
+    conditions: list[str]
+    checks: int
+    failures: list[str]
+    #: The reasons why the run did less than a full one.
+    trials: list[str]
+    figures: list[Figure]
+
+    @property
+    def verdict(self) -> str:
+        if self.failures or not (self.checks or self.figures):
+            return FALLS_SHORT
+        return TRIAL if self.trials else HOLDS
+
+    def write(self, directory: pathlib.Path) -> None:
+        text = json.dumps({"verdict": self.verdict, **dataclasses.asdict(self)}, indent=1, ensure_ascii=False)
+        (directory / f"{self.name}.json").write_text(text + "\n", encoding="utf-8")
+
+    @classmethod
+    def read(cls, path: pathlib.Path) -> typing.Self:
+        fields = json.loads(path.read_text(encoding="utf-8"))
+        stated = fields.pop("verdict")
+        fields["figures"] = [
+            Figure(**figure | {side: Samples(**figure[side]) for side in ("ours", "theirs") if figure[side]})
+            for figure in fields["figures"]
+        ]
+        result = cls(**fields)
+        if stated != result.verdict:
+            raise ValueError(f"{path} says '{stated}', but its checks give '{result.verdict}'")
+        return result
+
+
+def hardware() -> str:
+    model = re.search(r"^model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text(), re.MULTILINE)
+    memory_gib = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
+    kernel = ".".join(platform.release().split(".")[:2])
+    return (f"{len(os.sched_getaffinity(0))} cores of {model[1] if model else platform.machine()}, "
+            f"{memory_gib:.0f} GiB, {platform.system()} {kernel}")
