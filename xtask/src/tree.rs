@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// The names of folders and files that are not checked. They contain generated files,
-/// measurements, or code from other projects.
+/// measurements, or installed packages.
 const SKIPPED: &[&str] = &[
     ".git",
     "target",
@@ -14,7 +14,6 @@ const SKIPPED: &[&str] = &[
     "artifacts",
     "__pycache__",
     "node_modules",
-    "third_party",
 ];
 
 /// A text file.

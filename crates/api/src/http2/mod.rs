@@ -9,6 +9,7 @@
 //! answer in time. The pings detect a client that has disappeared, or that stalls in the middle of
 //! a request's headers.
 
+mod authority;
 mod socket;
 mod strangers;
 mod streams;
@@ -32,6 +33,7 @@ use crate::connection::Connection;
 use crate::session::Session;
 use crate::socket::HEAD_BYTES_MAX;
 use crate::tls::Stream;
+use authority::Adapter;
 use socket::Socket;
 use strangers::Strangers;
 use streams::{Answer, Streams};
@@ -101,7 +103,7 @@ pub(crate) async fn serve(stream: Stream, begun: Bytes, session: Session) -> hyp
         .max_header_list_size(HEAD_BYTES_MAX as u32)
         .keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_TIMEOUT)
-        .serve_connection(TokioIo::new(socket), service);
+        .serve_connection(TokioIo::new(Adapter::new(socket)), service);
     let mut http = pin!(http);
     if !keep_alive {
         // The server has accepted this connection only so that it can send an error response. Every

@@ -311,19 +311,25 @@ async fn small_bodies_count_if_their_connection_has_many_open_requests() {
     eventually("they count", async || budget.used() > REQUESTS * BYTES).await;
 }
 
-#[tokio::test]
-async fn a_client_that_names_the_port_with_its_scheme_is_served() {
-    let ann = TestNode::start("ann", &[]).await;
-    let mut stream = TcpStream::connect(ann.settings.client_address)
-        .await
-        .unwrap();
-    let mut head = Vec::new();
-    for (name, value) in [
+/// Authorities that clients of etcd send, and that `h2` refuses.
+const INVALID_AUTHORITIES: [&str; 3] = [
+    "http://localhost:2379",
+    "127.0.0.1:2379,127.0.0.2:2379",
+    "#initially=[127.0.0.1:2379]",
+];
+
+/// Asks for `/v1/self` with these fields on a new connection. Returns the first part of the body.
+async fn ask_with(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    fields: &[(&str, &str)],
+) -> String {
+    let usual = [
         (":method", "GET"),
         (":scheme", "http"),
-        (":path", "/version"),
-        (":authority", "http://localhost:2379"),
-    ] {
+        (":path", "/v1/self"),
+    ];
+    let mut head = Vec::new();
+    for (name, value) in usual.iter().chain(fields) {
         // A header field that is not added to the HPACK table (RFC 7541, section 6.2.2).
         head.push(0);
         for text in [name, value] {
@@ -336,15 +342,53 @@ async fn a_client_that_names_the_port_with_its_scheme_is_served() {
     let frame = [0, 0, length, 1, 5, 0, 0, 0, 1];
     let request = [BEGINNING, &frame, &head].concat();
     stream.write_all(&request).await.unwrap();
-    let answer = loop {
+    loop {
         let mut frame = [0; 9];
         stream.read_exact(&mut frame).await.unwrap();
         let length = u32::from_be_bytes([0, frame[0], frame[1], frame[2]]);
         let mut body = vec![0; length as usize];
         stream.read_exact(&mut body).await.unwrap();
-        if frame[8] == 1 {
-            break frame[3];
+        assert_ne!(frame[3], 3, "a reset for {fields:?}");
+        if frame[3] == 0 {
+            return String::from_utf8(body).unwrap();
         }
+    }
+}
+
+#[tokio::test]
+async fn an_invalid_authority_never_passes_the_host_check() {
+    let ann = TestNode::start("ann", &[]).await;
+    let ask = async |fields: &[(&str, &str)]| {
+        let stream = TcpStream::connect(ann.settings.client_address).await;
+        ask_with(stream.unwrap(), fields).await
     };
-    assert_eq!(answer, 1, "HEADERS, and no reset");
+    let served = ask(&[(":authority", "localhost")]).await;
+    assert!(served.contains(r#""ann""#), "{served}");
+    for invalid in INVALID_AUTHORITIES {
+        let fields = [(":authority", invalid), ("host", "localhost")];
+        for fields in [&fields[..1], &fields] {
+            let refused = ask(fields).await;
+            assert!(refused.contains("forbidden_host"), "{refused}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_port_with_tls_serves_an_invalid_authority() {
+    let ann = TestNode::start("ann", &[]).await;
+    let ours = Authority::new("ours");
+    let identity = ours.sign("ann", &["localhost"]);
+    let (certificate, key) = (identity.certificate.as_bytes(), identity.key.as_bytes());
+    let app = App::new(ann.node.handle(), ann.settings);
+    app.use_tls(Tls::new(certificate, key, None).unwrap());
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(serve(listener, Port::clients(app), std::future::pending()));
+    for invalid in INVALID_AUTHORITIES {
+        let stream = TcpStream::connect(address).await.unwrap();
+        let name = ServerName::try_from("localhost").unwrap();
+        let stream = connector(&ours, None).connect(name, stream).await.unwrap();
+        let served = ask_with(stream, &[(":authority", invalid)]).await;
+        assert!(served.contains(r#""ann""#), "{served}");
+    }
 }
