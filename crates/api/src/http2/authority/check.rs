@@ -45,7 +45,8 @@ pub(super) fn requests_arrive(choices: &[u8]) {
             request.authority = b"*".into();
         }
     }
-    let socket = Pieces(&client.sent, 1 << client.choose(15));
+    let size = 1 << client.choose(15);
+    let socket = Pieces(&client.sent, size);
     assert_eq!(serve(Adapter::new(socket)), requests);
 }
 
