@@ -8,7 +8,7 @@ killed three times, and the history is compacted. `etcd-load/exact.go` compares 
 reported changes with the answers to the writes.
 """
 
-from tests.harness import lab, stores, verdict
+from tests.harness import lab, net, stores, verdict
 
 CHANGES = 10_000
 WORKERS = 3
@@ -51,8 +51,9 @@ def main(show):
 
 def compact(place):
     """Compacts the older history. Returns the revision of the compaction."""
-    header = stores.call(place, "kv/range", {"key": "AA=="})["header"]
-    revision = int(header["revision"]) - KEPT
+    def older():
+        return max(0, int(stores.call(place, "kv/range", {"key": "AA=="})["header"]["revision"]) - KEPT)
+    revision = net.wait_for(f"there are more than {KEPT:,} revisions", older, TIMEOUT_S)
     stores.call(place, "kv/compaction", {"revision": revision})
     return revision
 

@@ -217,7 +217,7 @@ def says_unknown(stage):
     town, (leader, *others), other = three(stage)
     kill(town, *others)
     answers = []
-    asker = threading.Thread(target=lambda: answers.append(ask(leader, "POST", f"/v1/managers/{other.id}/demote")))
+    asker = threading.Thread(target=lambda: answers.append(ask(leader, "PUT", "/v1/consistent/open", b"1")))
     asker.start()
     time.sleep(0.3)
     # Only this node has the record. The other nodes elect another leader.

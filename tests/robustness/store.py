@@ -17,6 +17,8 @@ from tests.robustness.fleet import Fleet, binary, require
 from tests.robustness.load import Load
 from tests.robustness.stalls import Stalls
 
+MINUTES = 20
+
 
 def main(show, options):
     show.binary = binary()
@@ -69,10 +71,12 @@ def identities(fleet):
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(prog="python3 -m tests.robustness.store", description=__doc__)
-    parser.add_argument("--minutes", type=float, default=os.environ.get("SOAK_MINUTES", "20"))
+    parser.add_argument("--minutes", type=float, default=os.environ.get("SOAK_MINUTES", MINUTES))
     parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="decides the order of the faults")
     parser.add_argument("--faults", nargs="+", choices=trials.ALL, default=list(trials.ALL))
     chosen = parser.parse_args()
+    if chosen.minutes < MINUTES or set(chosen.faults) != set(trials.ALL):
+        verdict.trial(f"a full run has every kind of fault, and at least {MINUTES} minutes")
     limits = [
         f"{len(chosen.faults)} of {len(trials.ALL)} kinds of fault, --minutes {chosen.minutes:g} --seed {chosen.seed}",
         "linearizable, nothing acknowledged is lost, no operator; after 10 s without a write, the cause is named",

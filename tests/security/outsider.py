@@ -21,6 +21,7 @@ FILES = 1_024
 FLOOD, SENDERS, BEACONS = 40_000, 4, 2_000
 CONNECTIONS = 600
 ANSWER_S_MAX = 1.0
+ATTACK_S = 120
 
 TCP = {kind: [("outsider_tcp", CONNECTIONS, kind)] for kind in ("idle", "slow", "half")}
 UDP = {
@@ -123,9 +124,11 @@ def ask(show, cluster, seconds):
 
 parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
 parser.add_argument("--only", action="append", choices=ATTACKS, help="one attack; the show is all of them")
-parser.add_argument("--seconds", type=float, default=120, help="of each attack")
+parser.add_argument("--seconds", type=float, default=ATTACK_S, help="of each attack")
 if __name__ == "__main__":
     ARGS = parser.parse_args()
+    if ARGS.only or ARGS.seconds < ATTACK_S:
+        verdict.trial(f"a full run has every attack, for {ATTACK_S} s each")
     verdict.run("outsider", main, limits=[
         f"a host without the key, {FILES:,} open files for each node, {ARGS.seconds:.0f} s each and then all together: "
         f"{FLOOD:,} packets a second from forged sources, {BEACONS:,} replayed beacons a second, "
