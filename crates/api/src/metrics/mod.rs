@@ -3,6 +3,7 @@
 //! There is no metrics registry. A registry would be global, but several nodes can run in one
 //! process. A registry would also duplicate the counters of the protocol core.
 
+mod deprecated;
 mod page;
 mod process;
 
@@ -74,6 +75,7 @@ pub(crate) fn text(scraped: &Scraped) -> String {
     page.leader(scraped);
     if let Some(group) = &scraped.group {
         page.group(group);
+        page.deprecated_syncs(&group.store);
     }
     page.syncs(scraped);
     for (name, help, count) in counters.list() {
@@ -84,6 +86,7 @@ pub(crate) fn text(scraped: &Scraped) -> String {
     for (reason, _, count) in counters.dropped.list() {
         page.sample(name, &[("reason", reason)], count);
     }
+    page.deprecated_drops(counters);
     let name = "dui_round_trip_seconds";
     let help = "Round-trip time of probes whose first ping was answered.";
     page.family(name, "histogram", help);

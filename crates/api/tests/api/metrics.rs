@@ -48,7 +48,7 @@ async fn every_metric_is_documented_and_no_other_is_used() {
     let documented = DOCS.lines().filter_map(|line| {
         let (name, rest) = line.strip_prefix("| `")?.split_once("` | ")?;
         let (kind, _) = rest.split_once(" |")?;
-        ["counter", "gauge", "histogram"]
+        ["counter", "gauge", "histogram", "summary"]
             .contains(&kind)
             .then_some((name, kind))
     });
@@ -84,4 +84,33 @@ async fn requests_writes_and_syncs_are_counted() {
     }
     assert!(value(&after, "dui_fsync_seconds_count{log=\"raft\"}") > 0.0);
     assert!(value(&after, "dui_leader_changes_total") > 0.0);
+}
+
+#[tokio::test]
+async fn deprecated_names_have_the_values_of_their_successors() {
+    let dir = tempfile::tempdir().unwrap();
+    let ann = leader(&dir).await;
+    let stranger = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+    eventually("an empty packet is dropped", async || {
+        stranger.send_to(&[], ann.node.peer_address()).unwrap();
+        value(&ann.metrics().await, "dui_dropped_malformed_total") > 0.0
+    })
+    .await;
+
+    let page = ann.metrics().await;
+    let is_marked = |name: &str| page.contains(&format!("# HELP {name} Deprecated: use "));
+    for reason in "malformed version key cluster replay unproven rate".split(' ') {
+        let old = format!("dui_dropped_{reason}_total");
+        let new = format!("dui_packets_dropped_total{{reason=\"{reason}\"}}");
+        assert_eq!(value(&page, &old), value(&page, &new), "{old}");
+        assert!(is_marked(&old), "{old}");
+    }
+    let count = value(&page, "dui_fsync_seconds_count{log=\"raft\"}");
+    let sum = value(&page, "dui_fsync_seconds_sum{log=\"raft\"}");
+    assert_eq!(value(&page, "dui_raft_fsyncs_total"), count);
+    assert_eq!(value(&page, "dui_raft_fsync_seconds_count"), count);
+    assert_eq!(value(&page, "dui_raft_fsync_seconds_sum"), sum);
+    let p99 = value(&page, "dui_raft_fsync_seconds{quantile=\"0.99\"}");
+    assert!(0.0 < p99 && p99 <= sum, "{p99} of {sum}");
+    assert!(is_marked("dui_raft_fsyncs_total") && is_marked("dui_raft_fsync_seconds"));
 }
