@@ -20,7 +20,7 @@ import tarfile
 import time
 
 from tests.etcd.suites import ETCD3GW, PASSED, PYTEST, Suite, compare, output
-from tests.harness import lab, stores, verdict
+from tests.harness import lab, peers, stores, verdict
 
 TESTS = """
 TestCtlV3Alarm TestCtlV3Compact TestCtlV3CompactPhysical TestCtlV3Defrag TestCtlV3Elect TestCtlV3EndpointHealth
@@ -38,6 +38,9 @@ TestV3Curl_MaxStreams_BelowLimit_NoTLS_Medium TestV3Curl_MaxStreams_ReachLimit_N
 TestV3Curl_MaxStreams_ReachLimit_NoTLS_Medium TestV3CurlPutGetNoTLS TestV3CurlWatch TestV3CurlTxn
 TestV3CurlCampaignNoTLS TestV3CurlProclaimMissiongLeaderKeyNoTLS TestV3CurlResignMissiongLeaderKeyNoTLS
 """.split()
+# These tests run too, and must fail. So this list cannot outlive a difference.
+DIFFERENCES = {"TestCtlV3GetFormat": "it expects the ids that etcd derives from its flags, and dui's ids are random"}
+PASSES = 57
 TEST_S = 150
 PYTHON_ETCD3 = "0.12.0"
 ETCD_CLIENT = "0.21.1"
@@ -47,9 +50,8 @@ ADMINISTRATION = {"test_auth", "test_auth_refresh_token", "test_auth_refresh_tok
 
 
 def main(show):
-    stores.need_etcd()
-    lab.need("etcdctl", "apt-get install etcd-client")
-    lab.need("b3sum", "apt-get install b3sum")
+    peers.etcd()
+    peers.installed("etcdctl")
     lab.need("curl", "apt-get install curl")
     directory = lab.out() / "etcd-e2e"
     shutil.rmtree(directory, ignore_errors=True)
@@ -77,14 +79,17 @@ def own(show, program):
         said = output(["/usr/bin/unshare", "--pid", "--fork", "--kill-child", program, "-test.run", f"^{test}$",
                        "-test.v", "-bin-dir", binaries, "-cert-dir", certificates],
                       TEST_S, cwd=show.dir, env=environment)
-        passed = re.search(rf"^--- PASS: {test} ", said, re.M)
+        passed = re.search(rf"^--- PASS: {test} ", said, re.M) and "--- SKIP" not in said
         show.say(f"     {'passes' if passed else 'FAILS '} {test}, {time.monotonic() - before:.1f} s")
         if not passed:
             failed.append(test)
             for line in said.splitlines()[-20:]:
                 show.say(f"       {line}")
-    show.must(not failed, f"etcd's own suite: {len(TESTS) - len(failed)} of {len(TESTS)} tests pass"
-              + lab.listed(failed))
+    passes = len(TESTS) - len(failed)
+    show.figure("suites", f"{len(TESTS)} chosen end-to-end tests of etcd 3.4", "tests", [passes])
+    show.must(passes == PASSES, f"etcd's own suite: {passes} of {len(TESTS)} tests pass; expected {PASSES}")
+    surprises = sorted(DIFFERENCES.keys() ^ failed)
+    show.must(not surprises, "etcd's own suite: exactly the known differences fail" + lab.listed(surprises))
 
 
 def etcds_tests():
@@ -100,7 +105,7 @@ def etcd3gw(directory):
     packages = directory / "packages"
     lab.pip("install", "--target", packages, ETCD3GW, "oslotest", "pytest")
     argv = [sys.executable, *PYTEST, packages / "etcd3gw" / "tests"]
-    return Suite("etcd3gw", argv, PASSED, directory, PYTHONPATH=str(packages))
+    return Suite(ETCD3GW, 39, argv, PASSED, directory, PYTHONPATH=str(packages))
 
 
 def python_etcd3(directory):
@@ -119,7 +124,8 @@ def python_etcd3(directory):
                 place.parent.mkdir(parents=True, exist_ok=True)
                 place.write_bytes(files.extractfile(file).read())
     argv = [lab.DEBIAN_PYTHON, *PYTEST, "--hypothesis-seed=1", "tests"]
-    return Suite("python-etcd3", argv, PASSED, directory / "python-etcd3", TEST_ETCD_VERSION="v3.4.23")
+    return Suite(f"python-etcd3 {PYTHON_ETCD3}", 68, argv, PASSED, directory / "python-etcd3",
+                 TEST_ETCD_VERSION="v3.5.16")
 
 
 def etcd_client(show):
@@ -140,11 +146,13 @@ def etcd_client(show):
     test = ["cargo", "test", "--quiet", "--tests", "--target-dir", lab.target().resolve() / "etcd-client"]
     subprocess.run([*test, "--no-run"], cwd=copy, check=True)
     argv = [*test, "--offline", "--no-fail-fast", "--", "--test-threads=1", "--format=pretty"]
-    return Suite("etcd-client", argv, r"^test (\w+) \.\.\. ok$", copy, without=ADMINISTRATION)
+    return Suite(f"etcd-client {ETCD_CLIENT}", 21, argv, r"^test (\w+) \.\.\. ok$", copy, without=ADMINISTRATION)
 
 
 if __name__ == "__main__":
     verdict.run("etcd-e2e", main, namespace=False, limits=[
-        f"{len(TESTS)} of etcd's own end-to-end tests pass, unchanged, on clusters of the size that each asks for",
-        "all tests of etcd3gw, python-etcd3 and etcd-client that pass on etcd pass on three managers, through a worker",
+        f"{PASSES} of etcd's own end-to-end tests pass, unchanged, on clusters of the size that each asks for",
+        *(f"known difference: {test}: {why}" for test, why in DIFFERENCES.items()),
+        f"known difference: {len(ADMINISTRATION)} tests of etcd-client administer users and roles",
+        "all other tests of the three clients that pass on etcd pass on three managers, through a worker",
     ])

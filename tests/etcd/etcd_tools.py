@@ -11,7 +11,7 @@ import subprocess
 import sys
 
 from tests.etcd.suites import ETCD3GW, ETCD_PORT, PASSED, PYTEST, Suite, compare
-from tests.harness import lab, net, stores, verdict
+from tests.harness import lab, net, peers, stores, verdict
 
 TOOZ = "tooz==9.2.0"
 WITHIN_S = 10
@@ -21,9 +21,8 @@ KEYS = 200
 
 
 def main(show):
-    stores.need_etcd()
-    lab.need("etcdctl", "apt-get install etcd-client")
-    programs = {"etcdctl 3.4": shutil.which("etcdctl"), "etcdctl 3.5": stores.newer_etcd("etcdctl")}
+    peers.etcd()
+    programs = {"etcdctl 3.4": peers.installed("etcdctl"), "etcdctl 3.5": peers.etcdctl()}
     suite = tooz()
     show.binary = lab.binary()
     lab.enter_namespace()
@@ -46,11 +45,12 @@ def main(show):
 
 
 def play(show, what, story, *arguments):
+    """A story raises if a step fails, and returns the check of its final state."""
     try:
-        story(*arguments)
-        show.must(True, what)
+        holds, text = story(*arguments)
     except lab.FellShort as short:
-        show.must(False, f"{what}: {short}")
+        holds, text = False, short
+    show.must(holds, f"{what}: {text}")
 
 
 class Etcdctl:
@@ -105,8 +105,8 @@ def lock(etcdctl):
     third.waits("the third one")
     second.process.kill()
     third.prints("the third one runs its command", "has door/")
-    if third.process.wait(WITHIN_S) != 0 or etcdctl.run("get", "--prefix", "door"):
-        raise lab.FellShort("the lock is not free after the command")
+    code, left = third.process.wait(WITHIN_S), etcdctl.run("get", "--prefix", "door")
+    return code == 0 and not left, f"the command exits with {code}, and leaves the keys {left.split()}"
 
 
 def elect(etcdctl):
@@ -122,6 +122,8 @@ def elect(etcdctl):
         process.prints("bo leads", "\nbo\n")
     bo.interrupt()
     observer.interrupt()
+    seen = observer.out.read_text().split()[1::2]
+    return seen == ["ann", "bo"], f"the observer saw {seen}"
 
 
 def mirror(source, copy, prefix):
@@ -137,6 +139,8 @@ def mirror(source, copy, prefix):
         source.run("put", f"{prefix}{number}", "after")
     net.wait_for("the copy has the changes", is_equal, WITHIN_S)
     running.process.kill()
+    changed = copy.run("get", "--prefix", prefix, "--print-value-only").split().count("after")
+    return changed == 2 * KEYS // 10, f"the copy has {changed} of {2 * KEYS // 10} later values"
 
 
 def tooz():
@@ -149,7 +153,7 @@ def tooz():
     tests = packages / "tooz" / "tests"
     argv = [sys.executable, *PYTEST, tests / "test_coordination.py::TestAPI",
             tests / "test_partitioner.py::TestPartitioner"]
-    return Suite("tooz", argv, PASSED, packages, PYTHONPATH=str(packages),
+    return Suite(TOOZ, 68, argv, PASSED, packages, PYTHONPATH=str(packages),
                  TOOZ_TEST_URL=f"etcd3+http://localhost:{ETCD_PORT}?api_version=v3")
 
 

@@ -16,17 +16,18 @@ PASSED = r"^PASSED (?:\S*/)?(\S+)"
 
 class Suite:
     """The tests of a client. It connects to localhost:2379. `passed` finds the
-    names of passed tests.
+    names of passed tests. `count` of them must pass on dui: a suite that skips its tests exits with 0, too.
+    `without` has the known differences.
     """
 
-    def __init__(self, name, argv, passed, cwd, without=frozenset(), **environment):
+    def __init__(self, name, count, argv, passed, cwd, without=frozenset(), **environment):
         self.name, self.argv, self.passed, self.cwd = name, argv, passed, cwd
-        self.without = without
+        self.count, self.without = count, without
         self.environment = os.environ | environment
 
     def passing(self):
         said = output(self.argv, SUITE_S, cwd=self.cwd, env=self.environment)
-        return set(re.findall(self.passed, said, re.M)) - self.without
+        return set(re.findall(self.passed, said, re.M))
 
 
 def compare(show, suite):
@@ -44,9 +45,11 @@ def compare(show, suite):
     for test in sorted(expected | passing):
         show.say(f"     {suite.name}: {test}: etcd {'passes' if test in expected else 'fails'}, "
                  f"dui {'passes' if test in passing else 'FAILS'}")
-    missing = sorted(expected - passing)
-    show.must(expected and not missing, f"{suite.name}: {len(expected & passing)} of {len(expected)} tests that pass "
-              "on etcd pass on dui" + lab.listed(missing))
+    missing = sorted(expected - passing - suite.without)
+    show.figure("suites", suite.name.replace("==", " "), "tests", [len(passing)], "etcd", [len(expected)])
+    show.must(len(passing) == suite.count, f"{suite.name}: {len(passing)} tests pass on dui; expected {suite.count}")
+    show.must(expected and not missing, f"{suite.name}: of {len(expected)} tests that pass on etcd, {len(missing)} "
+              "fail on dui and are no known difference" + lab.listed(missing))
 
 
 def output(argv, timeout_s, **options):

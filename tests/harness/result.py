@@ -38,8 +38,8 @@ class Figure:
 
     @property
     def more_is_better(self) -> bool:
-        """Only a rate of requests is a gain. All other units measure a cost."""
-        return self.unit == "/s"
+        """Requests per second and passed tests are gains. All other units measure a cost."""
+        return self.unit in ("/s", "tests")
 
 
 @dataclasses.dataclass
