@@ -6,7 +6,8 @@
 #   make deploy-test  more of what runs in containers, about 15 minutes
 #   make compat  build each release, and upgrade clusters from it under load
 #   make soak   the long tests, for many hours; SOAK=store runs one, SOAK=list names them
-#   make bench  the benchmarks, for some hours; BENCH=kill runs one, BENCH=list names them
+#   make bench  the benchmarks, about 25 minutes; BENCH=members runs one, BENCH=list names them
+#   make results  put the results of the latest runs into bench/results and the documents
 #   make fuzz   throw bytes at the codec, the peer, HTTP, the files with secrets and log records, FUZZ_SECONDS each (60)
 #   make image  a container image of the static binary, without a registry
 #   make deb    a Debian package of it, with a service for systemd
@@ -17,7 +18,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := run
 .PHONY: run check test install fuzz fmt clippy deny unit nodes binary network go python docker docs tools static order image image-files deb manifests stripped deploy-test docs-site pages \
-	mistakes loopback beside-unit beside-stories copies lint harness checker compat soak bench
+	mistakes loopback beside-unit beside-stories copies lint harness checker compat soak bench results
 
 FUZZ_SECONDS ?= 60
 # This machine has the processor x86_64 or aarch64. The binary is built for it.
@@ -139,6 +140,9 @@ soak: tools $(if $(filter list,$(SOAK)),,binary checker)
 
 bench: tools
 	@python3 -m tests.harness.runner bench $(BENCH)
+
+results:
+	@python3 -m bench.report
 
 # The Go client against real nodes. It has no dependencies, so nothing is fetched.
 go: binary

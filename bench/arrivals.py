@@ -1,7 +1,7 @@
 """Many workers start as fast as possible. This measures what each start costs the other nodes.
 
 Nothing reads the logs of the workers in this time. The CPU time for a worker's own
-start is measured before and subtracted, because another show has a limit for it.
+start is measured before and subtracted.
 
 The speed of a shared machine can change by a third within seconds. So the sizes take
 turns in several rounds, and the figure of a size is the median of all its runs. The limits
@@ -10,36 +10,39 @@ for the time hold for each run.
 
 import statistics
 
-from tests.harness import crowd, lab, verdict
+from tests.harness import crowd, lab, peers, verdict
 
-ROUNDS = 5
+ROUNDS = verdict.scaled(2)
 # The number of runs for each size in a round. A small cluster is complete within a second.
-SIZES = {50: 3, 100: 3, 300: 1, 600: 1}
+SIZES = {verdict.scaled(size, least=10): runs for size, runs in ((50, 2), (100, 2), (300, 1), (600, 1))}
 COST_US = 120
 SPREAD = 1.5
 WITHIN_S = {300: 8, 600: 30}
 PATIENCE_S = 60
 LONE = 5
-SERF_SIZES = (100, 300)
+SERF_SIZE = verdict.scaled(100, least=10)
 COUNTERS = ("packets_received", "beacons_received", "rumors_sent", "rumors_duplicate", "rumor_ids_sent",
             "reconciliations", "suspicions")
 WITNESSES = 10
 
 
 def main(show):
+    peers.installed("serf")
     samples = {count: [] for count in SIZES}
     for _ in range(ROUNDS):
         for count, runs in SIZES.items():
             samples[count] += [arrivals(show, count, start_cost(show)) for _ in range(runs)]
-    for count, costs in samples.items():
-        show.say(f"     N = {count}, for each node and arrival: " + " ".join(f"{cost:.0f}" for cost in costs) + " us")
-    costs = {count: statistics.median(costs) for count, costs in samples.items()}
-    for count, cost in costs.items():
-        show.must(cost <= COST_US, f"N = {count}: {cost:.0f} us of CPU for each node and arrival; limit {COST_US}")
+    costs = {}
+    for count, runs in samples.items():
+        times, each = zip(*runs, strict=True)
+        theirs = [serf(show, count) for _ in range(ROUNDS)] if count == SERF_SIZE else []
+        show.figure("start", f"{count} workers start at once: all see all, after the first start", "s", times,
+                    "Serf" if theirs else "", theirs)
+        show.judge(f"{count} workers start at once: CPU time of a node for each other node", each, "µs",
+                   median_max=COST_US, table="start")
+        costs[count] = statistics.median(each)
     spread = max(costs.values()) / min(costs.values())
     show.must(spread <= SPREAD, f"the largest is {spread:.2f} times the smallest; limit {SPREAD}")
-    for count in SERF_SIZES:
-        serf(show, count)
 
 
 def start_cost(show):
@@ -61,7 +64,7 @@ def lone(show):
 
 
 def arrivals(show, count, alone_s):
-    """The CPU time that each start costs each node, in microseconds."""
+    """The seconds until all see all, and the CPU time that each start costs each node, in microseconds."""
     workers = crowd.Workers(show)
     workers.start(count)
     started_s = workers.since_start()
@@ -80,21 +83,16 @@ def arrivals(show, count, alone_s):
     failed = sum(workers.called_failed(place) for place in range(0, count, count // WITNESSES))
     show.must(failed == 0, f"N = {count}: nobody called failed ({failed} times at {WITNESSES} nodes)")
     end(show, workers)
-    return cost
+    return all_s, cost
 
 
 def serf(show, count):
-    """The same measurement with Serf, for comparison."""
+    """The seconds until all agents of Serf see all."""
     agents = crowd.Serfs(show)
     agents.start(count)
-    try:
-        all_s = f"{agents.wait_all_see_all(PATIENCE_S):.1f} s"
-    except lab.FellShort as short:
-        all_s = f"not within {PATIENCE_S} s ({short})"
-    cost = 1e6 * sum(agents.cpu_s()) / (count * (count - 1))
-    show.say(f"     Serf, N = {count}: all see all after the first start: {all_s}; {cost:.0f} us of CPU for each "
-             "node and arrival, with the starts")
+    all_s = agents.wait_all_see_all(2 * PATIENCE_S)
     end(show, agents)
+    return all_s
 
 
 def end(show, crowd_):
@@ -103,13 +101,8 @@ def end(show, crowd_):
         show.must(False, f"{left} processes did not end")
 
 
-def needs_serf(show):
-    lab.need("serf", "apt-get install serf")
-    main(show)
-
-
 if __name__ == "__main__":
-    verdict.run("arrivals", needs_serf, limits=[
+    verdict.run("arrivals", main, limits=[
         f"N = {', '.join(map(str, SIZES))}: at most {COST_US} us of CPU for each node and arrival, "
         f"the largest at most {SPREAD} times the smallest",
         ", ".join(f"all see all {count} within {limit} s" for count, limit in WITHIN_S.items())

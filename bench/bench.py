@@ -17,7 +17,7 @@ import subprocess
 from bench import wrk
 from tests.harness import lab, verdict
 
-ROUNDS = 9
+ROUNDS = verdict.scaled(5)
 DIFFERENCE_MAX = 0.10
 RATE = 1_000
 RUN_S, STOP_S = 10, 1
@@ -43,6 +43,7 @@ def main(show):
         for name in list(programs)[::1 if number % 2 else -1]:
             rates[name].append(programs[name]())
         show.say(f"     {number}: " + ", ".join(f"{name} {of[-1]:,.0f}/s" for name, of in rates.items()))
+    show.figure("", "puts as `dui bench` counts them", "/s", rates["dui bench"], "wrk", rates["wrk"])
     median = {name: statistics.median(samples) for name, samples in rates.items()}
     ratio = median["dui bench"] / median["wrk"]
     show.must(abs(ratio - 1) <= DIFFERENCE_MAX,

@@ -7,16 +7,17 @@ They begin with the Docker command, so they include Docker's own work.
 
 import time
 
-from tests.harness import lab, verdict
+from tests.harness import lab, peers, verdict
 from tests.harness.containers import Town, docker, need_image, state
 
 NODES = 3
-SAMPLES = 9
+SAMPLES = verdict.scaled(5)
 LEFT_MS, GONE_MS, FAILED_MS, ALIVE_MS = 200, 1_000, 2_000, 3_000
 
 
 def main(show):
     need_image()
+    peers.installed("docker")
     town = Town(show)
     try:
         for _ in range(NODES):
@@ -41,8 +42,8 @@ def stop(show, town):
         town.remove(node)
         town.start()
         town.all_see_all()
-    show.judge("stop: the last of the others shows `left`", left, "ms", worst_max=LEFT_MS)
-    show.judge("stop: `docker stop` has returned", gone, "ms", worst_max=GONE_MS)
+    show.judge("stop: the last of the others shows `left`", left, "ms", worst_max=LEFT_MS, table="containers")
+    show.judge("stop: `docker stop` has returned", gone, "ms", worst_max=GONE_MS, table="containers")
     show.must(set(codes) == {0}, f"stop: exit codes {codes}")
 
 
@@ -56,7 +57,7 @@ def kill(show, town):
         town.remove(node)
         town.start()
         town.all_see_all()
-    show.judge("kill: the last of the others shows `failed`", failed, "ms", worst_max=FAILED_MS)
+    show.judge("kill: the last of the others shows `failed`", failed, "ms", worst_max=FAILED_MS, table="containers")
 
 
 def cut(show, town):
@@ -70,9 +71,8 @@ def cut(show, town):
         docker("network", "connect", town.network, node.container)
         alive.append(lab.ms(town.last("member_alive", node, asked) - asked))
         town.all_see_all()
-    show.say("     disconnect: the last of the others shows `failed`: "
-             + " ".join(f"{sample:.0f}" for sample in failed) + " ms")
-    show.judge("connect: the last of the others shows `alive`", alive, "ms", worst_max=ALIVE_MS)
+    show.judge("disconnect: the last of the others shows `failed`", failed, "ms", table="containers")
+    show.judge("connect: the last of the others shows `alive`", alive, "ms", worst_max=ALIVE_MS, table="containers")
 
 
 if __name__ == "__main__":

@@ -5,18 +5,19 @@ process itself (RssAnon), without the memory of a node without entries.
 """
 
 import json
-import pathlib
 import time
 
-from tests.harness import lab, verdict
+from bench.redis import Redis
+from tests.harness import lab, net, scales, verdict
 
-COUNT = 1_000_000
+COUNT = 1_000 * verdict.scaled(1_000)
 BYTES_MAX = 350
 START_S_MAX = 3.0
 JOIN_S_MAX = 10.0
 
 
 def main(show):
+    theirs = with_redis(show)
     cluster = show.cluster(data=True)
     memory = ("--shared-memory", "1GiB")
     ann = cluster.start("--discovery", "none", *memory)
@@ -30,35 +31,45 @@ def main(show):
     took = time.monotonic() - began
     show.say(f"     {COUNT:,} entries written in {took:.1f} s, in batches of 1,000, durable")
     bytes_each = (rss_anon(ann) - empty) / COUNT
-    show.must(bytes_each <= BYTES_MAX,
-              f"own memory of an entry: {bytes_each:.0f} bytes; at most {BYTES_MAX}")
+    show.judge("a shared entry of 96 bytes: anonymous memory", [bytes_each], "bytes", worst_max=BYTES_MAX,
+               table="memory", peer="Redis", theirs=[theirs])
 
     ann.process.kill()
     cluster.gone(ann)
-    began = time.time()
+    last = f"/v1/shared/user/{COUNT - 1:027x}"
     again = cluster.start("--discovery", "none", *memory, slot=ann.slot, bind=ann.bind)
-    cluster.wait("the node is ready again", lambda: again.ready, 60)
-    start_s = again.ready["at"] - began
-    show.must(start_s <= START_S_MAX,
-              f"started with them after kill -9 in {start_s:.2f} s; at most {START_S_MAX} s")
+    net.wait_for("the node is ready again", lambda: again.read() or again.ready, 60)
+    again.get(last)
+    show.judge(f"a node answers from its {COUNT:,} shared entries after kill -9",
+               [time.time() - again.process.spawned], "s", worst_max=START_S_MAX, table="start")
     bytes_each = (rss_anon(again) - empty) / COUNT
-    show.must(bytes_each <= BYTES_MAX,
-              f"own memory of an entry after that: {bytes_each:.0f} bytes; at most {BYTES_MAX}")
+    show.judge("a shared entry of 96 bytes: anonymous memory after a restart", [bytes_each], "bytes",
+               worst_max=BYTES_MAX, table="memory")
 
     began = time.time()
     bo = cluster.start("--discovery", "none", "--join", again.peer, *memory)
     cluster.wait("the second node is ready", lambda: bo.ready, 10)
-    last = f"/v1/shared/user/{COUNT - 1:027x}"
     while not all_there(bo):
         if time.time() - began > 60:
             raise lab.FellShort("not all entries joined within 60 s")
         time.sleep(0.05)
     join_s = time.time() - began
     bo.get(last)
-    show.must(join_s <= JOIN_S_MAX,
-              f"a fresh node has all of them {join_s:.2f} s after its start; at most {JOIN_S_MAX} s")
+    show.judge(f"a new node gets {COUNT:,} shared entries", [join_s], "s", worst_max=JOIN_S_MAX, table="start")
+    cluster.read()
     suspects = [line for node in cluster.all for line in node.events("member_suspect")]
     show.must(not suspects, "nobody was suspected meanwhile")
+
+
+def with_redis(show: verdict.Show) -> float:
+    """The bytes that Redis needs for each of the same entries."""
+    redis = Redis(show, 16_379)
+    empty = rss_anon(redis)
+    for first in range(0, COUNT, 1_000):
+        redis.set({f"user/{number:027x}": f"{number:064}" for number in range(first, first + 1_000)})
+    full = rss_anon(redis)
+    redis.process.kill()
+    return (full - empty) / COUNT
 
 
 def all_there(node):
@@ -74,9 +85,7 @@ def all_there(node):
 
 def rss_anon(node):
     """The memory of the process itself, in bytes."""
-    status = pathlib.Path(f"/proc/{node.process.pid}/status").read_text()
-    line = next(line for line in status.splitlines() if line.startswith("RssAnon"))
-    return int(line.split()[1]) * 1_024
+    return scales.memory_mib(node.process.pid, "RssAnon") * 2**20
 
 
 if __name__ == "__main__":

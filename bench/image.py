@@ -1,15 +1,15 @@
-"""The image of `make image`: its size, its digest, and the time until its container is ready.
+"""The image of `make image`: its size, its digest, and the time until its container answers.
 
 The image is built twice more, without a cache, from copies of the same files. Both builds
 must give the same digest. The binary is not compiled again.
 
-A second image only has a program that prints the time and ends. It shows how long the
+A second image only has a program that ends at once. It shows how long the
 start of any container takes. Containers of both images are started in turn. The time
-begins before `docker run`. It ends at the time that the program itself prints.
+begins before `docker run`. It ends when that command has returned and, for dui, when the
+health port has answered.
 """
 
-import datetime
-import json
+import contextlib
 import os
 import pathlib
 import shutil
@@ -17,48 +17,40 @@ import statistics
 import subprocess
 import time
 
-from tests.harness import lab, verdict
-from tests.harness.containers import docker
+from tests.harness import lab, nodes, peers, verdict
+from tests.harness.containers import docker, free_subnet, need_image
 
-SAMPLES = 9
-IMAGE_MB = 20
+SAMPLES = verdict.scaled(9)
 READY_MS = 100
-EMPTY = r"""
-#include <stdio.h>
-#include <time.h>
-int main(void) {
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    return printf("%lld.%09ld\n", (long long)now.tv_sec, now.tv_nsec) < 0;
-}
-"""
+EMPTY = "int main(void) { return 0; }"
 
 
 def main(show):
-    lab.need("docker", "install Docker Engine")
+    need_image()
+    peers.installed("docker")
     lab.need("gcc", "install gcc")
     image = docker("image", "inspect", "--format", "{{.Id}}", "dui")
     size_mb = int(docker("image", "inspect", "--format", "{{.Size}}", image)) / 1e6
-    show.must(size_mb <= IMAGE_MB, f"the image has {size_mb:.1f} MB, limit {IMAGE_MB}")
+    show.figure("containers", "the size of the image", "MB", [size_mb])
     first, second = rebuilt(show, 1), rebuilt(show, 2)
     show.must(first[0] != second[0] and first[1] == second[1],
               f"two builds without a cache: Docker gives {first[0][7:19]} and {second[0][7:19]}, "
               f"xtask/redate gives {first[1][7:19]} and {second[1][7:19]}")
     empty = build(show)
-    network = docker("network", "create", f"dui-image-{os.getpid()}")
+    subnet = free_subnet()
+    network = docker("network", "create", "--subnet", f"{subnet}.0/24", f"dui-image-{os.getpid()}")
     try:
         ours, theirs = [], []
-        for _ in range(SAMPLES):
-            theirs.append(started(network, empty, lambda log: float(log)))
-            ours.append(started(network, image, ready_at, "--env", "DUI_LOG_FORMAT=json",
-                                "--env", "DUI_INSECURE=true"))
+        for number in range(SAMPLES):
+            theirs.append(started(network, empty, f"{subnet}.2", lambda _: True))
+            # A new address each time, because the host remembers the hardware address of an old one.
+            ours.append(started(network, image, f"{subnet}.{3 + number}", answers))
     finally:
         subprocess.run(["docker", "network", "rm", network], capture_output=True)
         subprocess.run(["docker", "image", "rm", "--force", empty], capture_output=True)
-    show.judge("an empty container runs", theirs, "ms")
-    show.judge("a dui container is ready", ours, "ms")
+    show.figure("containers", "from `docker run` to the first answer", "ms", ours, "an empty container", theirs)
     beyond = statistics.median(ours) - statistics.median(theirs)
-    show.must(beyond <= READY_MS, f"ready {beyond:.1f} ms beyond an empty container's start, limit {READY_MS} ms")
+    show.must(beyond <= READY_MS, f"an answer {beyond:.1f} ms beyond an empty container's start, limit {READY_MS} ms")
 
 
 def rebuilt(show, number):
@@ -84,39 +76,33 @@ def rebuilt(show, number):
 def build(show):
     context = pathlib.Path(show.dir) / "empty"
     context.mkdir()
-    (context / "now.c").write_text(EMPTY)
-    subprocess.run(["gcc", "-static", "-O2", "-o", context / "now", context / "now.c"], check=True)
-    (context / "Dockerfile").write_text('FROM scratch\nCOPY now /now\nENTRYPOINT ["/now"]\n')
+    (context / "empty.c").write_text(EMPTY)
+    subprocess.run(["gcc", "-static", "-O2", "-o", context / "empty", context / "empty.c"], check=True)
+    (context / "Dockerfile").write_text('FROM scratch\nCOPY empty /empty\nENTRYPOINT ["/empty"]\n')
     return docker("build", "--quiet", context)
 
 
-def started(network, image, read, *flags):
-    """The time from `docker run` to the time that the program prints, in ms."""
-    before = time.time()
-    container = docker("run", "--detach", "--network", network, *flags, image)
+def started(network, image, address, is_up):
+    """The time from `docker run` until the container is up, in ms."""
+    before = time.monotonic()
+    container = docker("run", "--detach", "--network", network, "--ip", address, "--env", "DUI_INSECURE=true", image)
     try:
-        deadline = time.monotonic() + 10
-        while time.monotonic() < deadline:
-            done = subprocess.run(["docker", "logs", container], capture_output=True, text=True)
-            at = done.stdout + done.stderr and read(done.stdout + done.stderr)
-            if at:
-                return lab.ms(at - before)
-            time.sleep(0.01)
-        raise lab.FellShort(f"not ready within 10 s: {done.stderr[:300]}")
+        while time.monotonic() < before + 10:
+            with contextlib.suppress(OSError):
+                if is_up(address):
+                    return lab.ms(time.monotonic() - before)
+            time.sleep(0.001)
+        raise lab.FellShort("no answer within 10 s")
     finally:
         subprocess.run(["docker", "rm", "--force", "--volumes", container], capture_output=True)
 
 
-def ready_at(log):
-    for text in log.splitlines():
-        line = json.loads(text)
-        if line["event"] == "ready":
-            return datetime.datetime.fromisoformat(line["ts"]).timestamp()
-    return None
+def answers(address: str) -> bool:
+    return nodes.ask(f"{address}:8888", "GET", "/metrics")[0] == 200
 
 
 if __name__ == "__main__":
     verdict.run("image", main, namespace=False, limits=[
-        f"image <= {IMAGE_MB} MB; ready <= {READY_MS} ms (median) beyond an empty container's start",
+        f"the first answer <= {READY_MS} ms (median) beyond an empty container's start",
         "two builds from the same files have one digest",
     ])

@@ -1,4 +1,4 @@
-"""A million consistent entries: memory, a fresh manager that catches up under load, and starts after kill -9.
+"""A million consistent entries: a fresh manager that catches up under load, and starts after kill -9.
 
 A manager has all entries when it has applied all records of the managers' log, as its metrics show.
 """
@@ -11,14 +11,14 @@ import time
 
 from tests.harness import lab, nodes, scales, stores, verdict
 
-KEYS = 1_000_000
+KEYS = verdict.scaled(1_000_000)
 CLIENTS = 4
 # How long the clients put before the fresh manager comes.
-BEFORE_S = 10
+BEFORE_S = verdict.scaled(10)
 CATCH_UP_S_MAX = 15
 P99_TIMES_MAX = 5
 PUT_MS_MAX = 250
-STARTS_EACH = 3
+STARTS_EACH = verdict.scaled(2)
 START_S_MAX = 3
 WAIT_S = 120
 
@@ -36,13 +36,11 @@ def main(show):
         loader.run("fill", KEYS, dui.places)
         show.say(f"     {KEYS:,} keys are written after {time.monotonic() - began:.1f} s")
         lab.pause(scales.SETTLE_S)
-        for number, member in enumerate(dui.members):
-            show.say(f"     m{number}: {scales.memory_mib(member.pid):,.0f} MiB, "
-                     f"{scales.memory_mib(member.pid, 'RssAnon'):,.0f} MiB of them its own")
         old = catch_up(show, dui, loader)
         voting = [number for number in range(len(dui.places)) if number != old]
         starts = [start_again(show, dui, number) for _ in range(STARTS_EACH) for number in voting]
-        show.judge("all entries are there after kill -9 and a start", starts, "s", worst_max=START_S_MAX)
+        show.judge(f"a manager has its {KEYS:,} consistent entries again after kill -9", starts, "s",
+                   worst_max=START_S_MAX, table="start")
     finally:
         show.end_processes()
         shutil.rmtree(disk, ignore_errors=True)
@@ -69,8 +67,8 @@ def catch_up(show, dui, loader):
     for what, told in (("before", before), ("meanwhile", meanwhile)):
         show.say(f"     {what}: {told['puts']:,} puts, p99 {told['p99_ms']:.1f} ms, slowest {told['max_ms']:.1f} ms, "
                  f"{told['failed']} failed {told['first']}")
-    show.must(took <= CATCH_UP_S_MAX,
-              f"a fresh manager has all entries after {took:.1f} s; limit {CATCH_UP_S_MAX} s")
+    show.judge(f"a new voter gets {KEYS:,} consistent entries, while clients put", [took], "s",
+               worst_max=CATCH_UP_S_MAX, table="start")
     times = meanwhile["p99_ms"] / before["p99_ms"]
     show.must(times <= P99_TIMES_MAX, f"the p99 of puts is {times:.1f} times that before; limit {P99_TIMES_MAX}")
     show.must(meanwhile["max_ms"] <= PUT_MS_MAX and not meanwhile["failed"],

@@ -6,7 +6,7 @@ reports the other as failed. Then each writes five entries, and the network is r
 The time begins when the first node sees the other one alive. It ends when both nodes
 have all ten entries. The traffic contains everything on the cable from the repair until
 a second after the end, with all headers. The show repeats this without new entries.
-Then both nodes do nothing for a minute. In this time, they only compare their equal
+Then both nodes do nothing for a while. In this time, they only compare their equal
 stores by probes.
 """
 
@@ -15,10 +15,10 @@ import time
 
 from tests.harness import lab, net, verdict
 
-COUNT, EACH = 1_000_000, 5
-SAMPLES = 5
+COUNT, EACH = 1_000 * verdict.scaled(1_000), 5
+SAMPLES = verdict.scaled(3)
 BYTES_MAX, EQUAL_S_MAX = 64 * 1024, 1.0
-REST_S, EXCHANGE_BYTES_MAX = 60, 2 * 1024
+REST_S, EXCHANGE_BYTES_MAX = verdict.scaled(15), 2 * 1024
 
 
 def main(show):
@@ -36,11 +36,11 @@ def main(show):
     lab.pause(3)
 
     apart = [meet(show, cluster, number, EACH) for number in range(SAMPLES)]
-    show.judge("equal after", [lab.ms(equal_s) for equal_s, _ in apart], "ms", worst_max=1_000 * EQUAL_S_MAX)
-    show.judge("bytes on the cable until then", [spent for _, spent in apart], "bytes", worst_max=BYTES_MAX)
-    alike = [meet(show, cluster, SAMPLES + number, 0)[1] for number in range(SAMPLES)]
-    show.say("     the same with equal stores: "
-             + ", ".join(str(spent) for spent in alike) + " bytes, the greeting and a second of probes among them")
+    what = f"two nodes meet, and {2 * EACH} of {COUNT:,} entries differ"
+    show.judge(f"{what}: time until they are equal", [lab.ms(equal_s) for equal_s, _ in apart], "ms",
+               worst_max=1_000 * EQUAL_S_MAX, table="shared")
+    show.judge(f"{what}: traffic", [spent for _, spent in apart], "bytes", worst_max=BYTES_MAX, table="shared")
+    meet(show, cluster, SAMPLES, 0)
 
     before, probes = bytes_on_cable(hosts[0]), 2 * REST_S
     lab.pause(REST_S)

@@ -4,10 +4,10 @@ import os
 import subprocess
 import time
 
-from tests.harness import lab, net, verdict
+from tests.harness import lab, net, peers, verdict
 from tests.harness.containers import free_subnet, need_image, swarm, swarm_node
 
-SAMPLES = 5
+SAMPLES = verdict.scaled(3)
 LEADER_S = 8
 NAME = f"dui-one-{os.getpid()}"
 SCRIPTS = lab.REPO / "deploy/swarm"
@@ -15,6 +15,7 @@ SCRIPTS = lab.REPO / "deploy/swarm"
 
 def main(show):
     need_image()
+    peers.installed("docker")
     os.environ.update({"DUI_STACK": NAME, "DUI_NETWORK": NAME, "DUI_SUBNET": f"{free_subnet()}.0/24"})
     samples = []
     with swarm():
@@ -24,7 +25,8 @@ def main(show):
             samples.append(deployed())
             show.say(f"     {number}: a leader after {samples[-1]:.1f} s")
         net.sh(SCRIPTS / "remove-docker-stack.sh", "--all")
-    show.judge("from the start of create-docker-stack.sh to a leader", samples, "s", worst_max=LEADER_S)
+    show.judge("a Swarm of one host: from create-docker-stack.sh to a leader", samples, "s", worst_max=LEADER_S,
+               table="containers")
 
 
 def deployed():

@@ -9,12 +9,12 @@ import json
 import re
 import subprocess
 
-from tests.harness import lab
+from tests.harness import lab, peers, verdict
 
 CONNECTIONS = 64
-SECONDS = 4
+SECONDS = verdict.scaled(2)
 VALUE = 256
-KEYS = 100_000
+KEYS = 1_000 * verdict.scaled(100)
 
 # All requests are created before the measurement, because that takes a third of
 # two cores. Each key is used once, in random order. Then the keys repeat.
@@ -54,7 +54,7 @@ MAKE = {
 
 def scripts(show):
     """Creates the script for each kind of request."""
-    lab.need("wrk", "apt install wrk")
+    peers.installed("wrk")
     paths = {}
     for name, make in MAKE.items():
         paths[name] = show.dir / f"{name}.lua"

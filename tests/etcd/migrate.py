@@ -3,7 +3,7 @@
 `dui migrate` is killed once while it copies, and goes on where it was. When it follows the changes, the programs stop,
 and go on at the other side as soon as it says so. The show reads all keys of both sides itself, and compares them.
 
-While etcd 3.4 lists keys, it delays all puts. So there are many programs, and they make up for a delay.
+While etcd lists keys, it delays all puts. So there are many programs, and they make up for a delay.
 """
 
 import base64
@@ -16,7 +16,7 @@ import tempfile
 import threading
 import time
 
-from tests.harness import lab, nodes, stores, verdict
+from tests.harness import lab, nodes, peers, stores, verdict
 
 KEYS = 1_000_000
 WRITERS, PUTS_EACH, KEYS_EACH = 12, 50, 1_000
@@ -28,12 +28,12 @@ KILLED_S = 5
 COPY_S = 1_200
 # How long the changes follow before the programs move.
 FOLLOW_S = 10
-# The gateway of etcd 3.4 cannot send more than 4 MiB, so there is a limit for each request.
+# The gateway of etcd cannot send more than 4 MiB, so there is a limit for each request.
 PAGE = 10_000
 
 
 def main(show):
-    stores.need_etcd()
+    peers.etcd()
     loader = stores.Loader(show)
     show.binary = lab.binary()
     lab.enter_namespace()

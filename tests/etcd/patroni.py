@@ -11,7 +11,7 @@ this version cannot reach the member on its own host either. The new version can
 
 The fencing tokens of `docs/locks.md` are tried, too: PostgreSQL refuses one that is too old.
 
-`SHOW_KILLS` sets a smaller number of kills, to try the show.
+`SOAK_KILLS` sets a smaller number of kills, to try the show.
 """
 
 import concurrent.futures
@@ -25,12 +25,11 @@ import tempfile
 import time
 
 from tests.etcd import databases
-from tests.harness import lab, net, stores, verdict
+from tests.harness import lab, net, peers, stores, verdict
 
 NEW = "4.1.5"
 HOSTS = 3
-STORE_PORT = 2_379
-KILLS, CUTS, SWITCHES = int(verdict.amount("SHOW_KILLS", 20)), 5, 15
+KILLS, CUTS, SWITCHES = int(verdict.amount("SOAK_KILLS", 20)), 5, 15
 MEDIAN_TIMES_MAX, WORST_TIMES_MAX = 1.05, 1.25
 # Shorter times are those of the machine.
 PAUSE_S_MIN = 0.5
@@ -39,7 +38,7 @@ AFTER_S = 5
 
 
 def main(show):
-    stores.need_etcd()
+    peers.etcd()
     lab.need("patroni", "apt-get install patroni (its daemon need not run)")
     lab.need(str(databases.PROGRAMS / "postgres"), "apt-get install postgresql-15")
     lab.debian_modules("etcd", "psycopg2", remedy="apt-get install python3-etcd python3-psycopg2")
@@ -49,6 +48,9 @@ def main(show):
     try:
         new = directory / "packages"
         lab.pip("install", "--no-deps", "--target", new, f"patroni=={NEW}")
+        for name, packages in (("Patroni of Debian", ""), ("Patroni", new)):
+            verdict.peer(name, "env", f"PYTHONPATH={packages}", lab.DEBIAN_PYTHON, "-m", "patroni", "--version")
+        verdict.peer("PostgreSQL", str(databases.PROGRAMS / "postgres"), "--version")
         show.binary = lab.binary()
         lab.enter_namespace()
         hosts = net.hosts(show, 2 * HOSTS)
@@ -65,67 +67,13 @@ def play_both(show, version, hosts, directory, packages):
     """The results of `play` with dui and with etcd."""
     with concurrent.futures.ThreadPoolExecutor() as threads, contextlib.ExitStack() as running:
         plays = []
-        for kind, own in ((Dui, hosts[:HOSTS]), (Etcd, hosts[HOSTS:])):
-            home = directory / f"{kind.__name__}-{version.replace(' ', '-')}"
+        for name, kind, own in (("dui", stores.DuiOnHosts, hosts[:HOSTS]), ("etcd", stores.EtcdOnHosts, hosts[HOSTS:])):
+            home = directory / f"{name}-{version.replace(' ', '-')}"
             store = kind(show, own, home)
             running.callback(store.end)
             town = running.enter_context(databases.Databases(show, own, home, packages, store.places))
-            plays.append((f"{version} with {kind.__name__.lower()}", town, store))
+            plays.append((f"{version} with {name}", town, store))
         return list(threads.map(lambda arguments: play(show, *arguments), plays))
-
-
-class Members:
-    """A member of a store on each host; a subclass has its command."""
-
-    def __init__(self, show, hosts, home):
-        self.show, self.hosts, self.home = show, hosts, home
-        self.places = [f"{host.ip}:{STORE_PORT}" for host in hosts]
-        self.key = show.key_file()
-        home.mkdir()
-        self.running = {}
-        for host in hosts:
-            self.start(host)
-        self.leader()
-
-    def start(self, host):
-        log = self.show.dir / f"{type(self).__name__}-{host.number}.log"
-        self.running[host] = self.show.spawn(host.inside(*self.command(host, self.home / f"store-{host.number}")), log)
-
-    def leader(self):
-        """The host of the leader, once all members name it."""
-        def named():
-            number = stores.leader_of(self.places)
-            return None if number is None else self.hosts[number]
-        return net.wait_for("all members of the store name one leader", named, stores.LED_S)
-
-    def wait_until_current(self):
-        """Waits until each member has all changes that any member has now."""
-        def revisions():
-            request = {"key": "AA==", "serializable": True}
-            return [int(stores.call(place, "kv/range", request)["header"]["revision"]) for place in self.places]
-        self.leader()
-        wanted = max(revisions())
-        net.wait_for("all members of the store are current", lambda: min(revisions()) >= wanted, stores.LED_S)
-
-    def end(self):
-        for process in self.running.values():
-            process.kill()
-
-
-class Dui(Members):
-    def command(self, host, data):
-        return [self.show.binary, "run", "--log-format", "json", "--role", "manager", "--expect", HOSTS,
-                "--bind", host.ip, "--client-port", STORE_PORT, "--api-insecure", "--name", f"m{host.number}",
-                "--key-file", self.key, "--data-dir", data]
-
-
-class Etcd(Members):
-    def command(self, host, data):
-        client, peer = f"http://{host.ip}:{STORE_PORT}", f"http://{host.ip}:{STORE_PORT + 1}"
-        members = ",".join(f"m{other.number}=http://{other.ip}:{STORE_PORT + 1}" for other in self.hosts)
-        return [shutil.which("etcd"), "--name", f"m{host.number}", "--data-dir", data, "--log-level", "error",
-                "--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", peer,
-                "--initial-advertise-peer-urls", peer, "--initial-cluster", members]
 
 
 def kill_primary(town, _):
@@ -147,7 +95,7 @@ def cut_primary(town, store):
     primary, timeline = town.primary(), town.timeline()
     if not primary.packages:
         # Only Patroni is cut off. The gateway of etcd also connects to this port.
-        primary.host.nft(("output", f"meta skuid {databases.USER} tcp dport {STORE_PORT} drop"))
+        primary.host.nft(("output", f"meta skuid {databases.USER} tcp dport {stores.STORE_PORT} drop"))
     net.partition([primary.host], [database.host for database in town.all if database is not primary], primary.name)
     town.wait_for_next(timeline)
     net.heal(primary.name)
@@ -202,14 +150,16 @@ def compare(show, version, ours, theirs):
     for fault in FAULTS:
         for name, choose, times in (("median", statistics.median, MEDIAN_TIMES_MAX), ("worst", max, WORST_TIMES_MAX)):
             with_dui, with_etcd = choose(ours[fault]), choose(theirs[fault])
-            show.must(with_dui <= max(times * with_etcd, PAUSE_S_MIN),
+            most = max(times * with_etcd, PAUSE_S_MIN)
+            show.must(with_dui <= most,
                       f"{version}: {fault}: {name} {with_dui:.2f} s with dui, {with_etcd:.2f} s with etcd; "
-                      f"at most {times} times that")
+                      f"at most {most:.2f} s, the larger of {times} times that and {PAUSE_S_MIN} s")
 
 
 if __name__ == "__main__":
     verdict.run("patroni", main, namespace=False, limits=[
         f"Debian's Patroni and {NEW}, {HOSTS} PostgreSQL 15 each; {KILLS} times kill -9 of the primary, and of the leader "
         "of the store, and cuts: never two primaries",
-        f"the time without a primary: median <= {MEDIAN_TIMES_MAX} times that with etcd, worst <= {WORST_TIMES_MAX} times",
+        f"the time without a primary: median <= {MEDIAN_TIMES_MAX} times that with etcd, "
+        f"worst <= {WORST_TIMES_MAX} times; any time up to {PAUSE_S_MIN} s passes",
     ])

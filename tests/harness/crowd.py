@@ -9,9 +9,10 @@ import http.client
 import socket
 import time
 
-from tests.harness import lab
+from tests.harness import lab, peers
 
 ASK_S = 10
+SERF_HANDSHAKE = b"\x82\xa7Command\xa9handshake\xa3Seq\x00\x81\xa7Version\x01"
 
 
 class Crowd:
@@ -133,18 +134,18 @@ class Serfs(Crowd):
 
     def command(self, place, *flags):
         bind = self.address(place)
-        argv = ["/usr/bin/serf", "agent", f"-node=n{place}", f"-bind={bind}:7946", f"-rpc-addr={bind}:7373"]
+        argv = [peers.installed("serf"), "agent", f"-node=n{place}", f"-bind={bind}:7946",
+                f"-rpc-addr={bind}:7373"]
         return [*argv, f"-retry-join={self.address(0)}:7946", "-retry-interval=1s", *flags]
 
     def seen(self, place):
         """The number of members that an agent sees. This reads only the
         necessary parts of its MessagePack.
         """
-        handshake = b"\x82\xa7Command\xa9handshake\xa3Seq\x00\x81\xa7Version\x01"
         stats = b"\x82\xa7Command\xa5stats\xa3Seq\x01"
         try:
             with socket.create_connection((self.address(place), 7373), timeout=ASK_S) as agent:
-                agent.sendall(handshake + stats)
+                agent.sendall(SERF_HANDSHAKE + stats)
                 told = b""
                 while not (number := text_after(b"members", told)):
                     told += agent.recv(1 << 16)

@@ -15,6 +15,7 @@ ETCD_SUITE = "trixie"
 KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 # For each program: its Debian package, and the argument that makes it print its version.
 PROGRAMS = {
+    "docker": ("docker.io", "--version"),
     "etcdctl": ("etcd-client", "version"),
     "h2load": ("nghttp2-client", "--version"),
     "redis-benchmark": ("redis-tools", "--version"),

@@ -20,7 +20,7 @@ MAKEFILE = (REPO / "Makefile").read_text()
 
 class Programs(unittest.TestCase):
     def test_each_imports_and_uses_only_what_its_modules_have(self):
-        self.assertLessEqual({"kill", "store", "groups", "repeat"}, {program.name for program in PROGRAMS})
+        self.assertLessEqual({"members", "store", "groups", "repeat"}, {program.name for program in PROGRAMS})
         for program in PROGRAMS:
             with self.subTest(program.module):
                 modules = dict(inspect.getmembers(importlib.import_module(program.module), inspect.ismodule))

@@ -1,0 +1,165 @@
+"""Report: takes the latest results into bench/results, and writes their figures into the documents.
+
+The text between `<!-- NAME -->` and `<!-- /NAME -->` is generated. All other text stays.
+"""
+
+import pathlib
+import re
+from collections.abc import Iterable, Sequence
+
+from tests.harness import lab, runner
+from tests.harness.result import HOLDS, Figure, Result, Samples
+
+RESULTS, PAGE, README = "bench/results", "docs/benchmarks.md", "README.md"
+TABLES = ("members", "leader", "consistent", "shared", "memory", "start", "containers", "suites")
+# The figures that the README repeats, with their programs.
+HEADLINES = {
+    "100 nodes: a node crashes (`kill -9`)": ("members", "all of 100 nodes know of a crashed process"),
+    "100 nodes: a host goes silent": ("members", "all of 100 nodes know of a silent host"),
+    "3 members: put, 64 clients": ("etcd-speed", "consistent puts of 256 bytes, 3 members, 64 clients"),
+    "3 members: put of 64 KiB, 16 clients": ("etcd-speed", "consistent puts of 64 KiB, 3 members, 16 clients"),
+    "write to memory": ("entries-speed", "shared writes to the memory of one node"),
+    "an idle worker of 100: anonymous memory": ("footprint", "anonymous memory of an idle worker"),
+    "an idle manager of 3: anonymous memory": ("footprint", "anonymous memory of an idle manager"),
+}
+COMMIT = re.compile(r"\([0-9a-f]{7,40}\+?\)")
+NOT_RUN = "**not run**"
+
+
+def refusal(result: Result, is_benchmark: bool) -> str:
+    """Why a result is no evidence, or nothing. A result that falls short is evidence."""
+    if result.trials:
+        return result.trials[0]
+    # A simulation runs no binary of dui, and an upgrade also runs releases that name no commit.
+    if (is_benchmark or result.versions) and not any(map(COMMIT.search, result.versions)):
+        return "`dui --version` names no commit"
+    return ""
+
+
+def number(value: float) -> str:
+    """Three significant digits. No measurement here repeats more exactly."""
+    return f"{float(f'{value:.3g}'):,.10g}"
+
+
+def quantity(samples: Samples, unit: str, with_range: bool) -> str:
+    text = number(samples.median) + (unit if unit.startswith("/") else f" {unit}")
+    if with_range and samples.count > 1:
+        text += f" ({number(samples.lowest)}–{number(samples.highest)}, n={samples.count})"
+    return text
+
+
+def cells(figure: Figure, with_range: bool) -> list[str]:
+    ours = quantity(figure.ours, figure.unit, with_range)
+    if not figure.theirs:
+        return [ours, "", ""]
+    ratio = ""
+    if figure.theirs.median:
+        times = float(f"{figure.ours.median / figure.theirs.median:.3g}")
+        judgement = "equal" if times == 1 else "better" if (times > 1) == figure.more_is_better else "**worse**"
+        ratio = f"{number(times)}, {judgement}"
+    return [ours, f"{figure.peer}: {quantity(figure.theirs, figure.unit, with_range)}", ratio]
+
+
+def table(heading: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
+    lines = [heading, ["---"] * len(heading), *rows]
+    return "\n".join("| " + " | ".join(line) + " |" for line in lines) if rows else "**Not run.**"
+
+
+def figures(name: str, results: Iterable[Result]) -> str:
+    rows = [[figure.what, *cells(figure, with_range=True), f"[{result.name}](#run-of-{result.name})"]
+            for result in results for figure in result.figures if figure.table == name]
+    return table(["what", "dui", "peer", "dui ÷ peer", "run"], rows)
+
+
+def headlines(results: dict[str, Result]) -> str:
+    rows = []
+    for what, (program, label) in HEADLINES.items():
+        result = results.get(program)
+        figure = next((figure for figure in result.figures if figure.what == what), None) if result else None
+        if result and result.verdict == HOLDS and not figure:
+            raise ValueError(f"{program} has no figure '{what}': change HEADLINES")
+        rows.append([label, *(cells(figure, with_range=False) if figure else [NOT_RUN, "", ""])])
+    return table(["what", "dui", "peer", "dui ÷ peer"], rows)
+
+
+def code(text: str) -> str:
+    return "`" + text.replace("`", "'") + "`"
+
+
+def run(result: Result) -> str:
+    lines = [
+        f"**{result.verdict.capitalize()}**: {result.checks - len(result.failures)} of {result.checks} checks pass.",
+        f"{code(result.command)} on {result.date}, in a checkout of {code(result.checkout)}.",
+        f"Machine: {result.hardware}.",
+    ]
+    if versions := [*result.versions, *result.peers.values()]:
+        names = [""] * len(result.versions) + [f"{name}: " for name in result.peers]
+        lines.append(", ".join(name + code(version) for name, version in zip(names, versions, strict=True)) + ".")
+    lines.append(f"Conditions and goals: {'; '.join(result.conditions)}.")
+    lines += [f"Failed: {code(failure)}" for failure in result.failures]
+    return f"### Run of {result.name}\n\n" + "\n".join(f"- {line}" for line in lines)
+
+
+def runs(programs: list[str], results: dict[str, Result]) -> str:
+    missing = [code(name) for name in programs if name not in results]
+    parts = [f"**Not run** ({len(missing)} of {len(programs)}): {', '.join(missing)}."] if missing else []
+    return "\n\n".join(parts + [run(results[name]) for name in programs if name in results])
+
+
+def filled(path: pathlib.Path, blocks: dict[str, str]) -> str:
+    text = path.read_text(encoding="utf-8")
+    for name, block in blocks.items():
+        before, begin, rest = text.partition(f"<!-- {name} -->")
+        _, end, after = rest.partition(f"<!-- /{name} -->")
+        if not end:
+            raise ValueError(f"{path} lacks the block <!-- {name} -->")
+        text = f"{before}{begin}\n\n{block}\n\n{end}{after}"
+    return text
+
+
+class Report:
+    """The programs, results and documents of the repository at `root`."""
+
+    def __init__(self, root: pathlib.Path) -> None:
+        self.root = root
+        self.benchmarks, self.tests = ([program.name for program in runner.discover(root, runner.FOLDERS[kind])]
+                                       for kind in ("bench", "soak"))
+
+    def take(self, directory: pathlib.Path) -> list[str]:
+        """Moves the results of full runs from this directory into the repository. Says what became of each."""
+        told = []
+        for name in self.benchmarks + self.tests:
+            if (path := directory / f"{name}.json").exists():
+                result = Result.read(path)
+                if why := refusal(result, name in self.benchmarks):
+                    told.append(f"{name}: not taken: {why}")
+                    continue
+                (self.root / RESULTS).mkdir(exist_ok=True)
+                result.write(self.root / RESULTS)
+                # Otherwise it would later replace a newer result from another checkout.
+                path.unlink()
+                told.append(f"{name}: {result.verdict}")
+        return told
+
+    def documents(self) -> dict[pathlib.Path, str]:
+        """What each document must contain."""
+        results = {path.stem: Result.read(path) for path in sorted((self.root / RESULTS).glob("*.json"))}
+        for name, result in results.items():
+            if name not in self.benchmarks + self.tests:
+                raise ValueError(f"there is no program {name}: delete its file in {RESULTS}")
+            if why := refusal(result, name in self.benchmarks):
+                raise ValueError(f"the result of {name} does not count: {why}")
+            if unknown := {figure.table for figure in result.figures} - {"", *TABLES}:
+                raise ValueError(f"{name} has figures for tables that {PAGE} lacks: {unknown}")
+        page = {name: figures(name, results.values()) for name in TABLES}
+        page |= {"benchmarks": runs(self.benchmarks, results), "long tests": runs(self.tests, results)}
+        blocks = {self.root / PAGE: page, self.root / README: {"figures": headlines(results)}}
+        return {path: filled(path, each) for path, each in blocks.items()}
+
+
+if __name__ == "__main__":
+    report = Report(lab.REPO)
+    for line in report.take(lab.out()):
+        print(line)
+    for document, content in report.documents().items():
+        document.write_text(content, encoding="utf-8")

@@ -1,0 +1,61 @@
+"""The results, docs/benchmarks.md and the README say the same, and hide nothing."""
+
+import dataclasses
+import pathlib
+import shutil
+import tempfile
+import unittest
+
+from bench.report import PAGE, README, RESULTS, Report
+from tests.harness.lab import REPO
+from tests.harness.result import Figure, Result, Samples
+
+RATE = Figure("shared", "write to memory", "/s", Samples.of([57_554, 50_000, 60_000]), "Redis", Samples.of([80_000]))
+RESULT = Result("entries-speed", "make bench BENCH=entries-speed", "2026-01-02", "7 cores",
+                ["dui 0.2.0 (3f2a9c0d5e6b)"], "0123456789ab", {"redis-server": "v=7.0.15"}, [], 2, [], [], [RATE])
+
+
+class Repository(unittest.TestCase):
+    def test_the_documents_have_the_figures_of_the_results(self):
+        for path, text in Report(REPO).documents().items():
+            self.assertEqual(path.read_text(encoding="utf-8"), text, f"{path} is outdated: run `make results`")
+
+
+class Generator(unittest.TestCase):
+    def setUp(self):
+        self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        for name in PAGE, README, "bench/entries_speed.py", "bench/members.py":
+            (self.root / name).parent.mkdir(exist_ok=True)
+            shutil.copy(REPO / name, self.root / name)
+        self.report = Report(self.root)
+
+    def publish(self, **changes):
+        dataclasses.replace(RESULT, **changes).write(self.root)
+        self.report.take(self.root)
+        return list(self.report.documents().values())
+
+    def test_both_documents_show_a_loss_and_what_was_not_run(self):
+        page, readme = self.publish()
+        self.assertIn("| 57,600/s (50,000–60,000, n=3) | Redis: 80,000/s | 0.719, **worse** |", page)
+        self.assertIn("| 57,600/s | Redis: 80,000/s | 0.719, **worse** |", readme)
+        self.assertIn("crashed process | **not run**", readme)
+        for text in "**Not run** (1 of 2): `members`", RESULT.command, "3f2a9c0d5e6b", "7 cores", "v=7.0.15":
+            self.assertIn(text, page)
+
+    def test_less_of_a_cost_is_better(self):
+        self.assertIn("0.719, better", self.publish(figures=[dataclasses.replace(RATE, unit="bytes/s")])[0])
+
+    def test_a_failure_replaces_a_success(self):
+        self.publish()
+        self.assertRegex(self.publish(failures=["too slow"])[0], r"(?s)Falls short\*\*: 1 of 2.*too slow")
+
+    def test_a_trial_and_an_unknown_binary_are_no_evidence(self):
+        for changes in {"trials": ["short"]}, {"versions": ["dui 0.2.0"]}, {"versions": []}:
+            self.assertIn("**Not run** (2 of 2)", self.publish(**changes)[0])
+        (self.root / RESULTS).mkdir()
+        dataclasses.replace(RESULT, trials=["short"]).write(self.root / RESULTS)
+        self.assertRaisesRegex(ValueError, "does not count", self.report.documents)
+
+    def test_no_figure_vanishes_by_a_wrong_name(self):
+        for changes in {"table": "other"}, {"what": "other"}:
+            self.assertRaises(ValueError, self.publish, figures=[dataclasses.replace(RATE, **changes)])
