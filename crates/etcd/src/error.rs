@@ -124,81 +124,49 @@ pub(crate) fn refused(error: dui_kv::Error) -> Status {
 mod tests {
     use super::*;
 
-    /// Copied from `etcdserver/api/v3rpc/rpctypes/error.go` of etcd 3.4.23.
-    const OF_ETCD: &str = r#"
-ErrGRPCEmptyKey      = status.New(codes.InvalidArgument, "etcdserver: key is not provided").Err()
-ErrGRPCKeyNotFound   = status.New(codes.InvalidArgument, "etcdserver: key not found").Err()
-ErrGRPCValueProvided = status.New(codes.InvalidArgument, "etcdserver: value is provided").Err()
-ErrGRPCLeaseProvided = status.New(codes.InvalidArgument, "etcdserver: lease is provided").Err()
-ErrGRPCTooManyOps    = status.New(codes.InvalidArgument, "etcdserver: too many operations in txn request").Err()
-ErrGRPCDuplicateKey  = status.New(codes.InvalidArgument, "etcdserver: duplicate key given in txn request").Err()
-ErrGRPCCompacted     = status.New(codes.OutOfRange, "etcdserver: mvcc: required revision has been compacted").Err()
-ErrGRPCFutureRev     = status.New(codes.OutOfRange, "etcdserver: mvcc: required revision is a future revision").Err()
-ErrGRPCNoSpace       = status.New(codes.ResourceExhausted, "etcdserver: mvcc: database space exceeded").Err()
-ErrGRPCLeaseNotFound    = status.New(codes.NotFound, "etcdserver: requested lease not found").Err()
-ErrGRPCLeaseExist       = status.New(codes.FailedPrecondition, "etcdserver: lease already exists").Err()
-ErrGRPCLeaseTTLTooLarge = status.New(codes.OutOfRange, "etcdserver: too large lease TTL").Err()
-ErrGRPCRequestTooLarge        = status.New(codes.InvalidArgument, "etcdserver: request is too large").Err()
-ErrGRPCRequestTooManyRequests = status.New(codes.ResourceExhausted, "etcdserver: too many requests").Err()
-ErrGRPCUserEmpty            = status.New(codes.InvalidArgument, "etcdserver: user name is empty").Err()
-ErrGRPCAuthFailed           = status.New(codes.InvalidArgument, "etcdserver: authentication failed, invalid user ID or password").Err()
-ErrGRPCPermissionDenied     = status.New(codes.PermissionDenied, "etcdserver: permission denied").Err()
-ErrGRPCAuthNotEnabled       = status.New(codes.FailedPrecondition, "etcdserver: authentication is not enabled").Err()
-ErrGRPCInvalidAuthToken     = status.New(codes.Unauthenticated, "etcdserver: invalid auth token").Err()
-ErrGRPCNoLeader                   = status.New(codes.Unavailable, "etcdserver: no leader").Err()
-ErrGRPCNotLeader                  = status.New(codes.FailedPrecondition, "etcdserver: not leader").Err()
-ErrGRPCStopped                    = status.New(codes.Unavailable, "etcdserver: server stopped").Err()
-ErrGRPCTimeout                    = status.New(codes.Unavailable, "etcdserver: request timed out").Err()
-ErrGRPCTimeoutDueToLeaderFail     = status.New(codes.Unavailable, "etcdserver: request timed out, possibly due to previous leader failure").Err()
-ErrGRPCTimeoutDueToConnectionLost = status.New(codes.Unavailable, "etcdserver: request timed out, possibly due to connection lost").Err()
-ErrGRPCBadLeaderTransferee        = status.New(codes.FailedPrecondition, "etcdserver: bad leader transferee").Err()
-"#;
-
+    /// Clients compare these codes and texts. They are those of etcd 3.4.23.
     #[test]
     fn codes_and_texts_are_those_of_etcd() {
         use dui_kv::Error;
-        let problems = [
-            Problem::NoLeader,
-            Problem::NotLeader,
-            Problem::TimedOut,
-            Problem::LeaderLost,
-            Problem::ConnectionLost,
-            Problem::Stopped,
-            Problem::BadTransferee,
-            Problem::TooManyRequests,
-            Problem::WrongPassword,
-            Problem::NoTokens,
-            Problem::MissingToken,
-            Problem::WrongToken,
-            Problem::RoleTooLow,
+        #[rustfmt::skip]
+        let expected = [
+            (Problem::NoLeader.status(), Code::Unavailable, "no leader"),
+            (Problem::NotLeader.status(), Code::FailedPrecondition, "not leader"),
+            (Problem::TimedOut.status(), Code::Unavailable, "request timed out"),
+            (Problem::LeaderLost.status(), Code::Unavailable,
+                "request timed out, possibly due to previous leader failure"),
+            (Problem::ConnectionLost.status(), Code::Unavailable,
+                "request timed out, possibly due to connection lost"),
+            (Problem::Stopped.status(), Code::Unavailable, "server stopped"),
+            (Problem::BadTransferee.status(), Code::FailedPrecondition, "bad leader transferee"),
+            (Problem::TooManyRequests.status(), Code::ResourceExhausted, "too many requests"),
+            (Problem::WrongPassword.status(), Code::InvalidArgument,
+                "authentication failed, invalid user ID or password"),
+            (Problem::NoTokens.status(), Code::FailedPrecondition, "authentication is not enabled"),
+            (Problem::MissingToken.status(), Code::InvalidArgument, "user name is empty"),
+            (Problem::WrongToken.status(), Code::Unauthenticated, "invalid auth token"),
+            (Problem::RoleTooLow.status(), Code::PermissionDenied, "permission denied"),
+            (refused(Error::EmptyKey), Code::InvalidArgument, "key is not provided"),
+            (refused(Error::KeyNotFound), Code::InvalidArgument, "key not found"),
+            (refused(Error::ValueProvided), Code::InvalidArgument, "value is provided"),
+            (refused(Error::LeaseProvided), Code::InvalidArgument, "lease is provided"),
+            (refused(Error::TooManyOperations), Code::InvalidArgument,
+                "too many operations in txn request"),
+            (refused(Error::DuplicateKey), Code::InvalidArgument,
+                "duplicate key given in txn request"),
+            (refused(Error::TooLarge), Code::InvalidArgument, "request is too large"),
+            (refused(Error::Compacted), Code::OutOfRange,
+                "mvcc: required revision has been compacted"),
+            (refused(Error::FutureRevision), Code::OutOfRange,
+                "mvcc: required revision is a future revision"),
+            (refused(Error::NoSpace), Code::ResourceExhausted, "mvcc: database space exceeded"),
+            (refused(Error::LeaseNotFound), Code::NotFound, "requested lease not found"),
+            (refused(Error::LeaseExists), Code::FailedPrecondition, "lease already exists"),
+            (refused(Error::LeaseTtlTooLarge), Code::OutOfRange, "too large lease TTL"),
         ];
-        let errors = [
-            Error::EmptyKey,
-            Error::KeyNotFound,
-            Error::ValueProvided,
-            Error::LeaseProvided,
-            Error::TooManyOperations,
-            Error::DuplicateKey,
-            Error::TooLarge,
-            Error::Compacted,
-            Error::FutureRevision,
-            Error::NoSpace,
-            Error::LeaseNotFound,
-            Error::LeaseExists,
-            Error::LeaseTtlTooLarge,
-        ];
-        let ours = problems.map(Problem::status).into_iter();
-        let ours = ours.chain(errors.map(refused));
-        let mut ours: Vec<_> = ours
-            .map(|status| format!("codes.{:?}, {:?}", status.code(), status.message()))
-            .collect();
-        let theirs = OF_ETCD.lines().filter_map(|line| {
-            let error = line.split_once("status.New(")?.1;
-            error.strip_suffix(").Err()").map(str::to_owned)
-        });
-        let mut theirs: Vec<_> = theirs.collect();
-        ours.sort();
-        theirs.sort();
-        assert_eq!(ours, theirs);
+        for (status, code, text) in expected {
+            assert_eq!(status.message(), format!("etcdserver: {text}"));
+            assert_eq!(status.code(), code, "{text}");
+        }
     }
 }
