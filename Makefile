@@ -122,6 +122,7 @@ network: binary
 	@python3 -m tests.network.doctor
 	@python3 -m tests.network.space
 	@python3 -m tests.network.watches
+	@python3 -m tests.etcd.authority
 
 # Managers with the files of a release, and with damaged files.
 copies: binary
