@@ -57,26 +57,9 @@ pub fn rfc3339(ms: u64) -> String {
 }
 
 /// Converts a number of days since 1970-01-01 to year, month and day.
-///
-/// In this calculation, a year begins in March. So the leap day is the last day of the year, and
-/// month m begins on day (153 m + 2) / 5. The calendar repeats every 400 years, and this period is
-/// called an era.
-///
-/// Source: Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms", `civil_from_days`. This
-/// version does not support dates before 1970.
 fn civil_from_days(days: u64) -> (u64, u64, u64) {
-    const DAYS_PER_ERA: u64 = 146_097;
-    let since_march_0000 = days + 719_468;
-    let era = since_march_0000 / DAYS_PER_ERA;
-    let day_of_era = since_march_0000 % DAYS_PER_ERA;
-    let year_of_era =
-        (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = (month_from_march + 2) % 12 + 1;
-    let year = era * 400 + year_of_era + u64::from(month <= 2);
-    (year, month, day)
+    let date = jiff::civil::date(1970, 1, 1).saturating_add(Duration::from_secs(days * 86_400));
+    (date.year() as u64, date.month() as u64, date.day() as u64)
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ pub(crate) struct Method {
     /// The path of the method in gRPC.
     pub(crate) path: &'static str,
     /// The path in the JSON gateway, after `/v3/`. Empty if the gateway does not have the method.
-    json: &'static str,
+    pub(crate) json: &'static str,
     pub(crate) access: Access,
     pub(crate) needs: Needs,
     pub(crate) handler: Handler,
@@ -109,7 +109,7 @@ macro_rules! methods {
 
 /// All methods. The most frequently used methods come first, because the table is searched
 /// linearly.
-static METHODS: &[Method] = methods! {
+pub(crate) static METHODS: &[Method] = methods! {
     "/etcdserverpb.KV/Range", "kv/range", Read, Needs::LeaderUnless(kv::is_serializable), Unary kv::range;
     "/etcdserverpb.KV/Put", "kv/put", Write, Needs::Leader, Unary kv::put;
     "/etcdserverpb.KV/Txn", "kv/txn", Write, Needs::LeaderUnless(kv::is_serializable_txn), Unary kv::txn;

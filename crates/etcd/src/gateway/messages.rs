@@ -1,20 +1,18 @@
 //! Messages: converts JSON to an encoded Protobuf message, and back.
 //!
 //! The JSON format is the same as in etcd's gRPC gateway. Field names come from the
-//! `.proto` files. 64-bit integers are encoded as strings, and bytes as base64. Fields that
+//! table in `shapes`. 64-bit integers are encoded as strings, and bytes as base64. Fields that
 //! are 0 or empty are omitted.
 
 use std::borrow::Cow;
-use std::sync::LazyLock;
 
 use bytes::Bytes;
 use prost::Message;
-use prost_reflect::{
-    DescriptorPool, DeserializeOptions, DynamicMessage, MessageDescriptor, SerializeOptions,
-};
+use prost_reflect::{DeserializeOptions, DynamicMessage, MessageDescriptor, SerializeOptions};
 use serde_json::{Deserializer, Serializer};
 use tonic::Status;
 
+use super::{descriptors, shapes};
 use crate::error::refused;
 
 /// The largest number of JSON objects and list items in one body. Each object or item can
@@ -23,13 +21,6 @@ const ITEMS_MAX: usize = 8_192;
 
 const READ: DeserializeOptions = DeserializeOptions::new().deny_unknown_fields(false);
 const WRITE: SerializeOptions = SerializeOptions::new().use_proto_field_name(true);
-
-/// The descriptors of the messages in the `.proto` files. They are loaded from `etcd.bin`.
-/// A test in `xtask` checks that `etcd.bin` matches the `.proto` files.
-static MESSAGES: LazyLock<DescriptorPool> = LazyLock::new(|| {
-    let messages = include_bytes!("../proto/etcd.bin");
-    DescriptorPool::decode(messages.as_slice()).unwrap_or_default()
-});
 
 /// The message types of a method's request and response.
 pub(super) struct Types {
@@ -41,12 +32,10 @@ impl Types {
     /// Looks up the message types of a method. `path` is the gRPC path of the method.
     pub(super) fn of(path: &str) -> Result<Self, Status> {
         let found = || {
-            let (service, name) = path.strip_prefix('/')?.split_once('/')?;
-            let service = MESSAGES.get_service_by_name(service)?;
-            let method = service.methods().find(|method| method.name() == name)?;
+            let (request, response) = shapes::of(path.rsplit_once('/')?.1)?;
             Some(Self {
-                request: method.input(),
-                response: method.output(),
+                request: descriptors::of(request)?,
+                response: descriptors::of(response)?,
             })
         };
         found().ok_or_else(|| Status::internal(format!("{path} has no messages in JSON")))
@@ -125,6 +114,7 @@ mod tests {
     };
 
     use super::*;
+    use crate::methods::METHODS;
     use crate::proto::etcdserverpb::watch_request::RequestUnion;
     use crate::proto::etcdserverpb::*;
     use crate::proto::{v3electionpb, v3lockpb};
@@ -145,6 +135,13 @@ mod tests {
             key: b"foo".into(),
             value: b"bar".into(),
             ..PutRequest::default()
+        }
+    }
+
+    #[test]
+    fn every_method_of_the_gateway_has_its_shapes() {
+        for method in METHODS.iter().filter(|method| !method.json.is_empty()) {
+            assert!(Types::of(method.path).is_ok(), "{}", method.path);
         }
     }
 

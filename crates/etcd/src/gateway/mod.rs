@@ -4,9 +4,11 @@
 //! streaming method, the body can contain several messages. Each response on a stream is
 //! one line: `{"result":…}`.
 
+mod descriptors;
 mod messages;
 mod pages;
 mod refusal;
+mod shapes;
 
 use std::convert::Infallible;
 use std::future::ready;

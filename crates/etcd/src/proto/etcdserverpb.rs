@@ -1,4 +1,4 @@
-//! Etcdserverpb: the messages of `rpc.proto`.
+//! Etcdserverpb: the messages for watches, leases, members, maintenance and logins.
 
 use dui_kv::{AlarmMember, Header, WatchCreateRequest};
 use prost::Message;

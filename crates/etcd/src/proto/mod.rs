@@ -1,8 +1,7 @@
 //! Proto: the messages of etcd's API that the crate `dui-kv` does not define.
 //!
-//! The `.proto` files in this folder define the messages. The modules and types have the
-//! names that `prost-build` would give them. `etcd.bin` contains the same definitions for
-//! the JSON gateway. A test of `xtask` creates `etcd.bin`.
+//! Each module has the name of a package in etcd's gRPC paths. `gateway::shapes` has the names of
+//! the fields in JSON.
 
 pub(crate) mod etcdserverpb;
 pub(crate) mod v3electionpb;

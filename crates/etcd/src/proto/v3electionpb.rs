@@ -1,4 +1,4 @@
-//! V3electionpb: the messages of `election.proto`.
+//! V3electionpb: the messages of the service `Election`.
 
 use dui_kv::Header;
 use prost::Message;

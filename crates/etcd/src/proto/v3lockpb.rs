@@ -1,4 +1,4 @@
-//! V3lockpb: the messages of `lock.proto`.
+//! V3lockpb: the messages of the service `Lock`.
 
 use dui_kv::Header;
 use prost::Message;
