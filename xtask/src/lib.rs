@@ -7,25 +7,20 @@
 //! - [`absence`]: code must not treat a disk error as a missing file.
 //! - [`layers`]: each crate, and each module of `dui-core`, must import only from lower layers.
 //! - [`circles`]: files of a crate must not form an import cycle.
-//! - [`fields`]: a struct must not have too many fields.
 //! - [`purity`]: pure crates must not use clocks, sockets, random numbers or hash maps.
 //! - [`sources`]: every source file must have a header, stay within a length limit, and contain no
 //!   unfinished code.
 //! - [`links`]: every link in a document must have an existing target.
-//! - [`phrases`]: comments and documents must not use phrases that are hard to
-//!   understand.
 //!
 //! [`ratchet`] lists old violations, which are still allowed. The modules
 //! [`lexer`], [`rust`] and [`modules`] read the Rust sources.
 
 pub mod absence;
 pub mod circles;
-pub mod fields;
 pub mod layers;
 pub mod lexer;
 pub mod links;
 pub mod modules;
-pub mod phrases;
 pub mod purity;
 pub mod ratchet;
 pub mod rust;

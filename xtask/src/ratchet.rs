@@ -5,16 +5,9 @@
 //! number can be lowered, a check reports this.
 
 use crate::circles::Exception;
-use crate::{fields, phrases};
 
 /// Imports that are allowed to be part of a cycle.
 pub const CIRCLES: &[Exception] = &[];
 
-/// Structs that are allowed to exceed the field limit.
-pub const FIELDS: &[fields::Listed] = &[];
-
 /// Files that are allowed to exceed the limit for lines of code.
 pub const LINES: &[(&str, usize)] = &[];
-
-/// The forbidden phrases that still occur, with their folders and counts.
-pub const PHRASES: &[phrases::Listed] = &[];

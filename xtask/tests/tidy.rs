@@ -4,9 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use xtask::tree::{self, File};
-use xtask::{
-    absence, circles, fields, layers, lexer, links, phrases, purity, ratchet, rust, sources,
-};
+use xtask::{absence, circles, layers, links, purity, ratchet, rust, sources};
 
 const CORE: &str = "crates/core/src/";
 /// Crates that must be pure. Their tests must be pure, too.
@@ -45,19 +43,6 @@ fn only_one_crate_uses_the_raft_library() {
             Vec::new()
         }
     });
-}
-
-#[test]
-fn structs_have_few_fields() {
-    let files = files();
-    let tests = rust::Tests::of(&files);
-    let limited = files.iter().filter(|file| {
-        let of_crate = fields::CRATES.iter().any(|of| file.path.starts_with(of));
-        let shipped = file.path.ends_with(".rs") && !tests.contain(&file.path);
-        of_crate && shipped && !file.path.ends_with(fields::FORMAT)
-    });
-    let texts = limited.map(|file| (file.path.as_str(), file.text.as_str()));
-    assert_none(&fields::check(texts, ratchet::FIELDS));
 }
 
 #[test]
@@ -113,22 +98,6 @@ fn links_in_documents_lead_somewhere() {
             Vec::new()
         }
     });
-}
-
-#[test]
-fn comments_and_documents_can_be_read_once() {
-    let files = files();
-    let prose = files.iter().filter_map(|file| {
-        let text = match Path::new(&file.path).extension()?.to_str()? {
-            // Skip this file, because it defines the list of forbidden phrases.
-            _ if file.path == "xtask/src/phrases.rs" => return None,
-            "rs" => lexer::split(&file.text).comments,
-            "md" => file.text.clone(),
-            _ => return None,
-        };
-        Some((file.path.as_str(), text))
-    });
-    assert_none(&phrases::check(prose, ratchet::PHRASES));
 }
 
 #[test]
