@@ -49,14 +49,7 @@ pub(crate) struct Routes {
     /// The node that the guard protects, or `None` if the port has no guard.
     pub(crate) app: Option<App>,
     pub(crate) router: Router,
-    /// Finds the handlers of frequent requests faster than the router does. Used only if `app` is
-    /// set.
-    pub(crate) shortcut: Shortcut,
 }
-
-/// A function that finds the handler of a frequent request faster than the router does.
-/// It returns `None` for all other requests.
-pub(crate) type Shortcut = fn(&Request) -> Option<fn(Request, App) -> Answering>;
 
 /// The future that a handler returns.
 pub(crate) type Answering = Pin<Box<dyn Future<Output = Response> + Send>>;
@@ -78,7 +71,6 @@ impl Service<Request> for Routes {
 /// A request that the guard has checked, but that has not been answered yet.
 pub(crate) struct Checked {
     router: Router,
-    shortcut: Shortcut,
     request: Request,
     /// The guard's decision, or `None` if the port has no guard.
     verdict: Option<Verdict>,
@@ -108,11 +100,7 @@ impl Routes {
 
     /// Decides whether a request is served.
     pub(crate) fn check(self, mut request: Request) -> Checked {
-        let Self {
-            app,
-            router,
-            shortcut,
-        } = self;
+        let Self { app, router } = self;
         let verdict = app.map(|app| {
             let (began, call) = (Instant::now(), Call::of(&request));
             let admitted = admit(&app, call.as_ref(), &mut request);
@@ -125,7 +113,6 @@ impl Routes {
         });
         Checked {
             router,
-            shortcut,
             request,
             verdict,
         }
@@ -145,7 +132,6 @@ impl Checked {
     pub(crate) async fn answer(self) -> Result<Response, Infallible> {
         let Self {
             mut router,
-            shortcut,
             request,
             verdict,
         } = self;
@@ -165,10 +151,7 @@ impl Checked {
         };
         let response = match admitted {
             Ok(Passed { in_flight, .. }) => {
-                let response = match shortcut(&request) {
-                    Some(handler) => handler(request, app.clone()).await,
-                    None => router.call(request).await?,
-                };
+                let response = router.call(request).await?;
                 in_flight.answered(response, reads)
             }
             Err(refusal) => refusal.into_response(),

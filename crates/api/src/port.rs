@@ -9,7 +9,7 @@ use std::future::{pending, ready};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU32;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::Router;
@@ -49,9 +49,7 @@ struct Shared {
     /// The node whose access policy applies to this port. If this is `None`, the port has no guard,
     /// and serves all hosts.
     app: Option<App>,
-    /// The router is built when the first connection arrives. Building it takes a sixth of
-    /// a node's startup time, and many nodes never have a client.
-    router: LazyLock<Router, Box<dyn FnOnce() -> Router + Send>>,
+    router: Router,
     kind: Kind,
     /// How many requests an HTTP/2 connection can have open, or `None` for no limit.
     streams_max: Option<u32>,
@@ -89,28 +87,18 @@ impl Port {
     pub fn clients(app: App) -> Self {
         let streams_max = app.settings().max_concurrent_streams.map(NonZeroU32::get);
         let guarded = Some(app.clone());
-        Self::new(
-            guarded,
-            || routes::unguarded(app),
-            Kind::Clients,
-            streams_max,
-        )
+        Self::new(guarded, routes::unguarded(app), Kind::Clients, streams_max)
     }
 
     /// The health port of a node: [`health_router`](crate::health_router).
     pub fn health(app: App) -> Self {
         let asked = app.settings().max_concurrent_streams;
         let streams_max = HEALTH_STREAMS_MAX.min(asked.map_or(u32::MAX, NonZeroU32::get));
-        let router = || routes::health_router(app);
+        let router = routes::health_router(app);
         Self::new(None, router, Kind::Health, Some(streams_max))
     }
 
-    fn new(
-        app: Option<App>,
-        router: impl FnOnce() -> Router + Send + 'static,
-        kind: Kind,
-        streams_max: Option<u32>,
-    ) -> Self {
+    fn new(app: Option<App>, router: Router, kind: Kind, streams_max: Option<u32>) -> Self {
         let total = match kind {
             Kind::Clients => Descriptors::of_process().clients,
             Kind::Health => Descriptors::of_process().probes,
@@ -129,7 +117,7 @@ impl Port {
         };
         Self(Arc::new(Shared {
             app,
-            router: LazyLock::new(Box::new(router)),
+            router,
             kind,
             streams_max,
             strangers: Budget::new(STRANGERS_BYTES_MAX),
@@ -161,8 +149,7 @@ impl Port {
                 tls: self.tls(),
                 routes: Routes {
                     app: app.clone(),
-                    router: Router::clone(router),
-                    shortcut: routes::shortcut,
+                    router: router.clone(),
                 },
                 place,
                 keep_alive: true,
@@ -180,11 +167,7 @@ impl Port {
         Some(Accepted {
             port: self.clone(),
             tls: self.tls(),
-            routes: Routes {
-                app: None,
-                router,
-                shortcut: |_| None,
-            },
+            routes: Routes { app: None, router },
             place,
             keep_alive: false,
             head_timeout: REFUSED_TIMEOUT,
@@ -299,7 +282,7 @@ impl From<Router> for Port {
     /// unauthenticated clients. If untrusted clients can reach the port, use [`Port::clients`] or
     /// [`Port::health`].
     fn from(router: Router) -> Self {
-        Self::new(None, || router, Kind::Clients, None)
+        Self::new(None, router, Kind::Clients, None)
     }
 }
 

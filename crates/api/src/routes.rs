@@ -7,7 +7,6 @@
 
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::handler::Handler;
 use axum::http::{Method, Uri};
 use axum::response::Response;
 use axum::routing::{MethodRouter, delete, get, post, put};
@@ -21,7 +20,7 @@ use crate::consistent::txn::TXN_BYTES_MAX;
 use crate::consistent::{elections, lease, locks, txn};
 use crate::etcd::Call;
 use crate::flat::flatten;
-use crate::guard::{Answering, Routes};
+use crate::guard::Routes;
 use crate::openapi::{Always, allow_empty_body, frame, health_port};
 use crate::permission::{Needs, Restricted};
 use crate::recover::BACKUP_BYTES_MAX;
@@ -38,15 +37,6 @@ struct Described {
     path: &'static str,
     operation: fn(&mut PathItem) -> &mut Option<Operation>,
     needs: Needs,
-}
-
-/// Converts a method name in the route table to a `Method`.
-#[rustfmt::skip]
-macro_rules! method {
-    (get) => { Method::GET };
-    (put) => { Method::PUT };
-    (post) => { Method::POST };
-    (delete) => { Method::DELETE };
 }
 
 /// Generates the routers and the OpenAPI document from the route table. In the table, an optional
@@ -67,22 +57,6 @@ macro_rules! routes {
             router
         }
 
-        /// Finds the handler of a request if its route ends in `{*key}`. Returns `None` for all
-        /// other requests.
-        fn with_key(request: &Request) -> Option<fn(Request, App) -> Answering> {
-            $(
-                if let Some(before) = $path.strip_suffix("{*key}")
-                    && request.method() == method!($method)
-                    && request.uri().path().starts_with(before)
-                {
-                    return Some(|request, app| {
-                        let handler = Restricted::new(Needs::$role$(($command))?, $($handler)::+);
-                        handler$(.with_body($body_bytes_max))?.call(request, app)
-                    });
-                }
-            )+
-            None
-        }
 
         fn health_routes() -> Router<App> {
             let router = Router::new();
@@ -197,15 +171,11 @@ fn add(router: Router<App>, path: &str, methods: MethodRouter<App>) -> Router<Ap
 pub fn client_router(app: App) -> Router {
     let router = unguarded(app.clone());
     let app = Some(app);
-    Router::new().fallback_service(Routes {
-        app,
-        router,
-        shortcut,
-    })
+    Router::new().fallback_service(Routes { app, router })
 }
 
 /// The routes of [`client_router`] without the access check (module `guard`). The server of this
-/// crate runs the check directly, because a second router would be slower.
+/// crate runs the check itself, because its limits depend on the verdict.
 pub(crate) fn unguarded(app: App) -> Router {
     client_routes()
         // A request without an event name gets the same refusal as a request with an
@@ -214,15 +184,6 @@ pub(crate) fn unguarded(app: App) -> Router {
         .fallback(other_path)
         .method_not_allowed_fallback(wrong_method)
         .with_state(app)
-}
-
-/// Finds the handler directly for the most frequent kinds of request on the client port. The router
-/// would find the same handler, but it would copy the route and the path first.
-pub(crate) fn shortcut(request: &Request) -> Option<fn(Request, App) -> Answering> {
-    if request.method() == Method::POST && request.uri().path().starts_with("/etcdserverpb.") {
-        return Some(|request, app| other_path.call(request, app));
-    }
-    with_key(request)
 }
 
 /// The routes for orchestrators: `/healthz`, `/startupz`, `/readyz` and `/metrics`.
@@ -552,23 +513,5 @@ mod tests {
                 assert!(explained, "{name}.{field}: {of}");
             }
         }
-    }
-
-    #[test]
-    fn only_routes_with_a_key_have_a_shortcut() {
-        let has_shortcut = |method: &str, path: &str| {
-            let request = Request::builder().method(method).uri(path);
-            shortcut(&request.body(axum::body::Body::empty()).unwrap()).is_some()
-        };
-        for (method, path, _) in ROUTES {
-            let (method, uri) = (method.to_uppercase(), path.replace(['{', '}'], ""));
-            let has_key = path.ends_with("/{key}");
-            assert_eq!(has_shortcut(&method, &uri), has_key, "{method} {path}");
-            for other in ["HEAD", "PATCH", "put"] {
-                assert!(!has_shortcut(other, &uri), "{other} {path}");
-            }
-        }
-        assert!(has_shortcut("POST", "/etcdserverpb.KV/Put"));
-        assert!(!has_shortcut("HEAD", "/etcdserverpb.KV/Put"));
     }
 }
