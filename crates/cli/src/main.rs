@@ -54,7 +54,6 @@ mod up;
 mod version;
 mod words;
 
-use std::pin::Pin;
 use std::time::Duration;
 
 use args::{Command, KeysCommand, LeaseCommand, MigrateCommand, TlsCommand, TokenCommand};
@@ -87,28 +86,9 @@ fn main() {
     match runtime {
         // The process exits inside `end`, so the runtime is never dropped. Dropping the
         // runtime would wait for file operations, which may never finish.
-        Ok(runtime) => end(runtime.block_on(start(command))),
+        Ok(runtime) => end(runtime.block_on(dispatch(command))),
         Err(error) => end(Err(Failure::failed(format!("cannot start: {error}")))),
     }
-}
-
-/// The work of a command. Its result is the exit code.
-type Work = Pin<Box<dyn Future<Output = Result<u8, Failure>>>>;
-
-/// Creates the future of a command. `dui run` does not use [`dispatch`], because the future of
-/// `dispatch` is large. Creating that future would use ten additional pages of stack memory.
-fn start(command: Command) -> Work {
-    match command {
-        Command::Run(args) => boxed(|| run::run(args)),
-        command => boxed(|| dispatch(command)),
-    }
-}
-
-/// Creates a future and boxes it. This function is never inlined, so the future occupies stack
-/// space only during this call.
-#[inline(never)]
-fn boxed<F: Future<Output = Result<u8, Failure>> + 'static>(work: impl FnOnce() -> F) -> Work {
-    Box::pin(work())
 }
 
 fn end(outcome: Result<u8, Failure>) -> ! {
@@ -124,7 +104,7 @@ fn end(outcome: Result<u8, Failure>) -> ! {
 
 async fn dispatch(command: Command) -> Result<u8, Failure> {
     match command {
-        Command::Run(_) => return start(command).await,
+        Command::Run(args) => return Box::pin(run::run(args)).await,
         Command::Up(args) => return Box::pin(up::up(args)).await,
         Command::Status(args) => ask::status(args).await,
         Command::Members(args) => while_read(args.watch, ask::members(args)).await,

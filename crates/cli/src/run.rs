@@ -55,40 +55,23 @@ const LAST_WRITE: Duration = Duration::from_secs(1);
 
 /// Runs a node until it must stop. Returns the exit code.
 pub(crate) async fn run(args: RunArgs) -> Result<u8, Failure> {
-    let (mut signals, mut held) = Signals::hold(Children::Orphans)?;
-    let no_log = |error| Failure::failed(format!("cannot write a log: {error}"));
-    stderr::hold().map_err(no_log)?;
-    // Starting the signal thread and the log thread here would make the startup 20 % longer. So
-    // these threads are started when the node is ready. If the startup has to wait for something,
-    // they are started earlier.
-    let mut start_threads = || {
-        held.release()
-            .and_then(|()| stderr::start().map_err(no_log))
-    };
-    if args.start.print_config {
-        start_threads()?;
-    }
+    let mut signals = Signals::install(Children::Orphans)?;
+    stderr::start().map_err(|error| Failure::failed(format!("cannot write a log: {error}")))?;
     if let Some(parent) = args.start.parent {
         end_with(parent, Signal::SIGTERM)?;
     }
     let args = Arc::new(args);
-    let stopped = async {
-        start_threads()?;
-        signals.leave().await;
-        Ok(0)
-    };
     let opened = tokio::select! {
         biased;
         opened = open(&args) => opened?,
         // A signal arrived during startup. The node has not contacted other nodes yet, so the
         // process can exit without leaving the cluster.
-        code = stopped => return code,
+        () = signals.leave() => return Ok(0),
     };
     let Some((node, settings, log)) = opened else {
         return Ok(0);
     };
     let node = Running::start(node, &settings, &signals);
-    start_threads()?;
     supervisor::ready(node.handle.clone());
     if let Some(path) = settings.key_file.value.clone() {
         tokio::spawn(rotation::follow(node.handle.clone(), path, signals.clone()));
@@ -127,9 +110,8 @@ async fn give_memory_back() {
 /// settings and returns `None`.
 async fn open(args: &Arc<RunArgs>) -> Result<Option<(Opened, Settings, Log)>, Failure> {
     let loaded = settings(args).await?;
-    let has_file = loaded.settings.key_file.value.is_some();
     let with_keys = move || keyring(&loaded).map(|keys| (loaded, keys));
-    let (loaded, (keys, warning)) = read(has_file, with_keys).await?;
+    let (loaded, (keys, warning)) = read(with_keys).await?;
     if args.start.print_config {
         let mut page = print(&loaded, &keys);
         page.push_str(&print_location(&locate(&loaded.settings, keys).await));
@@ -189,19 +171,13 @@ fn tell_open(settings: &Settings, keys: &Keyring) {
 
 async fn settings(args: &Arc<RunArgs>) -> Result<Loaded, Failure> {
     let args = args.clone();
-    read(args.start.config.is_some(), move || loaded(&args)).await
+    read(move || loaded(&args)).await
 }
 
-/// Calls `read`, a function that loads settings. If `has_file` is true, `read` runs in a separate
-/// thread, because reading a file might hang. Otherwise, `read` is called directly, because a
-/// thread would make the startup 10 % longer.
+/// Loads settings in a separate thread, because reading a file might hang.
 async fn read<T: Send + 'static>(
-    has_file: bool,
     read: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<T, Failure> {
-    if !has_file {
-        return read();
-    }
     let read = tokio::task::spawn_blocking(read).await;
     read.unwrap_or_else(|error| Err(Failure::failed(format!("cannot read settings: {error}"))))
 }

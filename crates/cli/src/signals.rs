@@ -59,16 +59,6 @@ impl Signals {
     /// # Errors
     /// If a system call fails.
     pub(crate) fn install(children: Children) -> Result<Self, Failure> {
-        let (signals, mut held) = Self::hold(children)?;
-        held.release()?;
-        Ok(signals)
-    }
-
-    /// The same as [`Self::install`], but signals stay pending until [`Held::release`].
-    ///
-    /// # Errors
-    /// If a system call fails.
-    pub(crate) fn hold(children: Children) -> Result<(Self, Held), Failure> {
         // Only PID 1 reaps orphans. In any other process, the code that started a child
         // waits for that child.
         let reaps = children == Children::Orphans && process::id() == 1;
@@ -95,7 +85,11 @@ impl Signals {
             leaving_since: None,
             reload,
         };
-        Ok((signals, Held(Some((waiter, awaited)))))
+        thread::Builder::new()
+            .name("dui-signals".into())
+            .spawn(move || waiter.run(&awaited))
+            .map_err(not_handled)?;
+        Ok(signals)
     }
 
     /// Resolves when the process must leave its cluster and exit.
@@ -115,27 +109,6 @@ impl Signals {
         if self.reload.changed().await.is_err() {
             std::future::pending().await
         }
-    }
-}
-
-/// The data for starting the signal thread later. Until that thread starts, signals stay pending in
-/// the kernel.
-pub(crate) struct Held(Option<(Waiter, SigSet)>);
-
-impl Held {
-    /// Starts the thread that waits for signals, unless it is already running. Call this before any
-    /// operation that can block.
-    ///
-    /// # Errors
-    /// If a system call fails.
-    pub(crate) fn release(&mut self) -> Result<(), Failure> {
-        if let Some((waiter, awaited)) = self.0.take() {
-            let named = thread::Builder::new().name("dui-signals".into());
-            named
-                .spawn(move || waiter.run(&awaited))
-                .map_err(not_handled)?;
-        }
-        Ok(())
     }
 }
 

@@ -8,22 +8,17 @@
 //! Waking the thread takes more time than writing a line. So if lines arrive in quick succession,
 //! the thread pauses between writes, and writes several lines together.
 //!
-//! The thread normally starts only when the node is ready. Before that, lines wait in the queue.
-//! There is one exception: if stderr is a pipe with enough free space, the lines are written
-//! directly.
-//!
 //! A full disk may accept only a part of a line. The thread writes the rest when there is space
 //! again, so no line stays incomplete.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::os::fd::{AsFd, AsRawFd};
-use std::os::unix::fs::{FileExt, FileTypeExt, OpenOptionsExt};
+use std::os::unix::fs::FileExt;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use nix::fcntl::OFlag;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{SigSet, Signal};
 
@@ -49,29 +44,20 @@ static STDERR: OnceLock<Lines> = OnceLock::new();
 /// Starts the thread that writes to stderr. From now on, log lines cannot block this process.
 ///
 /// # Errors
-/// If the system cannot start a thread.
+/// If the system cannot start a thread, or the process has no free file descriptor.
 pub(crate) fn start() -> io::Result<()> {
-    hold()?;
-    STDERR.get().map_or(Ok(()), Lines::start)
-}
-
-/// Sets up the queue, but does not start the writer thread. From now on, log lines cannot block
-/// this process. The lines might stay in the queue until [`start`] is called.
-///
-/// # Errors
-/// If the process has no free file descriptor.
-pub(crate) fn hold() -> io::Result<()> {
     if STDERR.get().is_none() {
         let file = File::from(io::stderr().as_fd().try_clone_to_owned()?);
-        STDERR.get_or_init(|| Lines::new(file));
+        let lines = Lines::start(file)?;
+        STDERR.get_or_init(|| lines);
     }
     Ok(())
 }
 
-/// Writes a line, which must end with a line break. After a call of [`hold`], this function never
+/// Writes a line, which must end with a line break. After a call of [`start`], this function never
 /// blocks.
 pub(crate) fn write(line: &str) {
-    match STDERR.get().filter(|lines| !lines.0.state().has_failed) {
+    match STDERR.get() {
         Some(lines) => lines.add(line),
         // Ignore the error. If stderr is closed, the exit code still shows whether the command
         // failed.
@@ -107,12 +93,6 @@ struct Shared {
 }
 
 struct State {
-    /// The output file. When the writer thread starts, it takes the file, and this field becomes
-    /// `None`.
-    file: Option<File>,
-    /// A non-blocking descriptor for the output file, if that file is a pipe. The descriptor is
-    /// used until the writer thread starts.
-    pipe: Option<File>,
     /// The lines that the writer thread has not taken yet.
     queue: Vec<u8>,
     /// How many lines were dropped because the queue was full. The writer thread reports this
@@ -125,69 +105,36 @@ struct State {
     /// without a pause.
     ending: bool,
     ended: bool,
-    /// Whether the writer thread failed to start. If so, the process exits with an error.
-    has_failed: bool,
 }
 
 impl Default for State {
     fn default() -> Self {
         Self {
-            file: None,
-            pipe: None,
             queue: Vec::new(),
             dropped: 0,
             tell_dropped: |count| format!("dui: {count} lines dropped\n"),
             idle: false,
             ending: false,
             ended: false,
-            has_failed: false,
         }
     }
 }
 
 impl Lines {
-    fn new(file: File) -> Self {
-        let lines = Self(Arc::default());
-        let mut state = lines.0.state();
-        // Ignore the error. Without a non-blocking descriptor, the first lines wait in the queue
-        // until the writer thread starts.
-        state.pipe = own_pipe(&file).ok();
-        state.file = Some(file);
-        drop(state);
-        lines
-    }
-
-    /// Starts the writer thread, unless it is already running.
-    fn start(&self) -> io::Result<()> {
-        let mut state = self.0.state();
-        let Some(file) = state.file.take() else {
-            return Ok(());
-        };
-        state.pipe = None;
-        drop(state);
+    fn start(file: File) -> io::Result<Self> {
+        let shared = Arc::<Shared>::default();
         let writer = Writer {
             file,
-            shared: self.0.clone(),
+            shared: shared.clone(),
             paid_until: Instant::now(),
         };
         let named = thread::Builder::new().name("dui-stderr".into());
-        let started = named.spawn(move || writer.work());
-        self.0.state().has_failed = started.is_err();
-        started.map(drop)
+        named.spawn(move || writer.work())?;
+        Ok(Self(shared))
     }
 
     fn add(&self, line: &str) {
         let mut state = self.0.state();
-        // If the writer thread has not started yet and the output is a pipe, try to write directly.
-        // A pipe write of at most PIPE_BUF bytes is atomic, so it never writes only a part of the
-        // line.
-        let is_next = state.queue.is_empty() && line.len() <= WRITE_BYTES_MAX;
-        if let Some(pipe) = &mut state.pipe
-            && is_next
-            && pipe.write(line.as_bytes()).is_ok()
-        {
-            return;
-        }
         let fits = state.queue.len() + line.len() <= QUEUE_BYTES_MAX || state.queue.is_empty();
         // If earlier lines were dropped, drop this line too. The message with the number of dropped
         // lines must be written before any new line.
@@ -207,13 +154,10 @@ impl Lines {
 
     fn finish(&self, wait_max: Duration) {
         let deadline = Instant::now() + wait_max;
-        // Start the writer thread if it is not running yet. If it cannot start, the lines in the
-        // queue are lost.
-        let _ = self.start();
         let mut state = self.0.state();
         state.ending = true;
         self.0.work.notify_one();
-        while !state.ended && !state.has_failed {
+        while !state.ended {
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return;
@@ -334,17 +278,6 @@ fn whole_lines(lines: &[u8]) -> usize {
         .map_or(lines.len(), |end| end + 1)
 }
 
-/// If the file is a pipe, opens it again in non-blocking mode. The mode of the original descriptor
-/// must not change, because other processes share that descriptor.
-fn own_pipe(file: &File) -> io::Result<File> {
-    if !file.metadata()?.file_type().is_fifo() {
-        return Err(ErrorKind::Unsupported.into());
-    }
-    let mut options = File::options();
-    let options = options.write(true).custom_flags(OFlag::O_NONBLOCK.bits());
-    options.open(path_of(file))
-}
-
 /// A path that opens the same file again.
 fn path_of(file: &File) -> String {
     format!("/proc/self/fd/{}", file.as_raw_fd())
@@ -379,28 +312,7 @@ mod tests {
     const PATIENCE: Duration = Duration::from_secs(20);
 
     fn started(file: File) -> Lines {
-        let lines = Lines::new(file);
-        lines.start().unwrap();
-        lines
-    }
-
-    #[test]
-    fn before_the_thread_starts_a_pipe_gets_what_fits_and_the_rest_keeps_its_order() {
-        let (mut reader, writer) = io::pipe().unwrap();
-        let lines = Lines::new(OwnedFd::from(writer).into());
-        lines.add("first\n");
-        assert!(lines.0.state().queue.is_empty());
-        // These lines do not fit into the buffer of a pipe, and nobody reads the pipe yet.
-        let line = |number: usize| format!("{number:>199}\n");
-        let all: Vec<String> = (0..1_000).map(line).collect();
-        all.iter().for_each(|line| lines.add(line));
-        let mut begin = [0; 8_192];
-        reader.read_exact(&mut begin).unwrap();
-        lines.add("last\n");
-        let reading = thread::spawn(move || io::read_to_string(begin.chain(reader)));
-        lines.finish(PATIENCE);
-        let text = reading.join().unwrap().unwrap();
-        assert!(text == format!("first\n{}last\n", all.concat()));
+        Lines::start(file).unwrap()
     }
 
     #[test]
