@@ -10,6 +10,7 @@
 //! - 128 + n: the process got the signal n for the second time
 
 mod access;
+mod allocator;
 mod args;
 mod ask;
 mod bar;
@@ -59,12 +60,6 @@ use std::time::Duration;
 use args::{Command, KeysCommand, LeaseCommand, MigrateCommand, TlsCommand, TokenCommand};
 use failure::Failure;
 use text::Text;
-
-/// The memory allocator. mimalloc is a good choice for a node for two reasons. A node stores
-/// entries for a long time. Also, one thread often frees memory that another thread has allocated.
-/// With the system allocator, a put takes 25 % longer.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// How long to wait until the last lines of the log are written.
 const LAST_LINES: Duration = Duration::from_secs(1);

@@ -10,7 +10,6 @@
 //! files are read and written in separate threads, and the shutdown waits for disk writes only for
 //! a limited time. As a result, the process always reacts to signals.
 
-use std::hint::black_box;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,6 +26,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
+use crate::allocator::give_memory_back;
 use crate::args::{Cli, RunArgs};
 use crate::failure::{CONFIG, FAILED, Failure};
 use crate::listeners::{self, Listeners, Mover};
@@ -44,11 +44,6 @@ use crate::{handler, keys, plan, rotation, stderr, supervisor};
 /// this margin. With the default settings, the whole shutdown should take at most 10 s, because
 /// Docker kills a container 10 s after SIGTERM.
 const LEAVE_MARGIN: Duration = Duration::from_millis(500);
-/// How long a node keeps memory that it no longer needs.
-const UNUSED_MEMORY_KEPT: Duration = Duration::from_secs(30);
-/// A size in bytes that is too large for any allocation. `give_memory_back` needs the allocator to
-/// try this size and fail. The allocator would refuse a much larger size without trying.
-const MORE_THAN_THERE_IS: usize = 1 << 47;
 /// The longest time that the shutdown waits for the last disk writes. The shutdown also waits at
 /// most this long for the task that runs the `--handler` command.
 const LAST_WRITE: Duration = Duration::from_secs(1);
@@ -89,21 +84,6 @@ pub(crate) async fn run(args: RunArgs) -> Result<u8, Failure> {
         let _ = tokio::time::timeout(LAST_WRITE, handler).await;
     }
     code
-}
-
-/// Periodically makes the allocator return unused memory to the system. The allocator returns
-/// unused memory whenever an allocation fails. So this function requests an allocation that is too
-/// large to succeed.
-///
-/// Without this function, the allocator would return memory only after 10,000 searches for a free
-/// page. On an idle node, that takes hours.
-async fn give_memory_back() {
-    loop {
-        tokio::time::sleep(UNUSED_MEMORY_KEPT).await;
-        let mut memory = black_box(Vec::<u8>::new());
-        let refused = memory.try_reserve_exact(MORE_THAN_THERE_IS);
-        debug_assert!(refused.is_err());
-    }
 }
 
 /// Reads the settings, and opens the sockets and files. With `--print-config`, only prints the
