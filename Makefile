@@ -17,7 +17,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := run
-.PHONY: run check test install fuzz fmt clippy deny unit nodes binary network go python docker docs tools static order image image-files deb manifests stripped deploy-test docs-site pages \
+.PHONY: run check test install fuzz fmt clippy deny unit nodes binary network go python docker docs tools static image image-files deb manifests stripped deploy-test docs-site pages \
 	mistakes loopback beside-unit beside-stories copies lint harness checker compat soak bench results
 
 FUZZ_SECONDS ?= 60
@@ -28,10 +28,6 @@ STATIC_TARGET := $(shell uname -m)-unknown-linux-gnu
 CRATES := $(or $(CARGO_HOME),$(HOME)/.cargo)/registry/src
 STATIC_FLAGS := -C target-feature=+crt-static -C relocation-model=static --cfg getrandom_backend="linux_getrandom" \
 	--remap-path-prefix=$(CRATES)=crates
-# The allocator looks for forty variables at each start: a tenth of its time.
-STATIC_CFLAGS := -DMI_NO_GETENV
-# Links what a node needs side by side, so that it has little of the binary in memory.
-LINKER_PATH := $(CURDIR)/xtask/linker:$(PATH)
 # `dui --version` and the image name the commit, with a + if files differ from it.
 COMMIT ?= $(shell git describe --always --abbrev=12 --exclude='*' --dirty=+ 2>/dev/null)
 # The image has the date of the commit.
@@ -42,7 +38,7 @@ run:
 	@cargo run -p dui-cli -- up
 
 install:
-	@PATH='$(LINKER_PATH)' RUSTFLAGS='$(STATIC_FLAGS)' cargo install --locked --path crates/cli --target $(STATIC_TARGET)
+	@RUSTFLAGS='$(STATIC_FLAGS)' cargo install --locked --path crates/cli --target $(STATIC_TARGET)
 
 # Needs neither root nor Docker.
 check: fmt deny clippy
@@ -196,18 +192,11 @@ docs-site:
 tools:
 	@xtask/tools
 
-# Cargo does not know that the linker reads the list of functions.
 static:
-	@test ! crates/cli/order.txt -nt "$${CARGO_TARGET_DIR:-target}/$(STATIC_TARGET)/release/dui" || touch crates/cli/src/main.rs
-	@PATH='$(LINKER_PATH)' RUSTFLAGS='$(STATIC_FLAGS)' CFLAGS='$(STATIC_CFLAGS)' cargo build --release --target $(STATIC_TARGET) -p dui-cli
+	@RUSTFLAGS='$(STATIC_FLAGS)' cargo build --release --target $(STATIC_TARGET) -p dui-cli
 	@xtask/stamp "$${CARGO_TARGET_DIR:-target}/$(STATIC_TARGET)/release/dui" "$(COMMIT)"
 
-# After a change of compiler, or when the show `weight` has grown; about two minutes.
-order: static
-	@xtask/order "$${CARGO_TARGET_DIR:-target}/$(STATIC_TARGET)/release/dui" crates/cli/order.txt
-	@touch crates/cli/src/main.rs
-
-# What the image has, in target/image. Only `make order` needs the symbols of the binary.
+# What the image has, in target/image.
 image-files: static
 	@out="$${CARGO_TARGET_DIR:-target}"; rm -rf "$$out/image"; mkdir -p "$$out/image/data" "$$out/image/licenses"; \
 	strip -o "$$out/image/dui" "$$out/$(STATIC_TARGET)/release/dui"; \
