@@ -28,7 +28,7 @@ STATIC_TARGET := $(shell uname -m)-unknown-linux-gnu
 CRATES := $(or $(CARGO_HOME),$(HOME)/.cargo)/registry/src
 STATIC_FLAGS := -C target-feature=+crt-static -C relocation-model=static --cfg getrandom_backend="linux_getrandom" \
 	--remap-path-prefix=$(CRATES)=crates
-# `dui --version` and the image name the commit, with a + if files differ from it.
+# The image names the commit, with a + if files differ from it.
 COMMIT ?= $(shell git describe --always --abbrev=12 --exclude='*' --dirty=+ 2>/dev/null)
 # The image has the date of the commit.
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
@@ -194,7 +194,6 @@ tools:
 
 static:
 	@RUSTFLAGS='$(STATIC_FLAGS)' cargo build --release --target $(STATIC_TARGET) -p dui-cli
-	@xtask/stamp "$${CARGO_TARGET_DIR:-target}/$(STATIC_TARGET)/release/dui" "$(COMMIT)"
 
 # What the image has, in target/image.
 image-files: static

@@ -95,6 +95,19 @@ fn a_status_is_a_first_look_at_a_node_and_its_cluster() {
 }
 
 #[test]
+fn the_version_names_the_commit_of_the_checkout() {
+    let mut git = std::process::Command::new("git");
+    let head = git.args(["rev-parse", "HEAD"]).output().unwrap().stdout;
+    let package = env!("CARGO_PKG_VERSION");
+    let expected = match str::from_utf8(&head).unwrap().get(..12) {
+        Some(commit) => format!("dui {package} ({commit})"),
+        None => format!("dui {package}"),
+    };
+    let version = stdout(&output(dui().arg("--version")));
+    assert_eq!(version.trim_end().replace('+', ""), expected);
+}
+
+#[test]
 fn an_event_reaches_the_other_node() {
     let cluster = Cluster::new("event");
     let (ann, bo) = (cluster.start("ann", &[]), cluster.start("bo", &[]));
