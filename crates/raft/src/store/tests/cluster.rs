@@ -13,9 +13,10 @@ use dui_disk::memory::Memory;
 use dui_managers::bootstrap::Decision;
 use dui_managers::ids::{ClusterId, ManagerKind};
 use dui_managers::state::Command;
+use dui_managers::version::ClusterVersion;
 
 use super::super::{FILE_BYTES_MIN, open_on};
-use crate::group::{Group, GroupError, Lane, ResponseFuture, Transport, Unreached};
+use crate::group::{Fitness, Group, GroupError, Lane, ResponseFuture, Transport, Unreached};
 use crate::rpc::Call;
 
 const CLUSTER: ClusterId = ClusterId(7);
@@ -93,8 +94,26 @@ impl Cluster {
             decision: Decision::Created,
             base: 0,
         };
-        let leader = cluster.write(created).await;
+        cluster.write(created).await;
+        let leader = cluster.settled().await;
         (cluster, leader)
+    }
+
+    /// Waits until the managers have written the records that follow a start, and all of them have
+    /// synced the whole log. Returns the leader.
+    pub(super) async fn settled(&self) -> NodeId {
+        let groups = self.groups();
+        until("equal logs", || {
+            let is_ready =
+                |it: &Group| it.fitness() == Fitness::Fit && it.version() == ClusterVersion::NEWEST;
+            groups.iter().all(is_ready).then_some(())?;
+            let mut statuses = groups.iter().map(|it| it.watch_status().status());
+            let lead = statuses.find(|it| it.leads)?;
+            let is_synced = lead.matched.values().all(|index| *index == lead.last);
+            lead.leader
+                .filter(|_| is_synced && lead.applied == lead.last)
+        })
+        .await
     }
 
     /// Writes a record as soon as a leader accepts it, and returns that leader. A new

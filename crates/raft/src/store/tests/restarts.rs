@@ -103,9 +103,7 @@ async fn a_remaining_manager_has_every_record_of_its_log_even_without_a_known_ma
         let writer = cluster.group(leader).unwrap();
         let acknowledged = writer.write(record(1)).await.unwrap().revision;
         let group = cluster.group(survivor).unwrap();
-        let last = writer.watch_status().status().last;
-        let has_it = || (group.watch_status().status().last >= last).then_some(());
-        until("the record everywhere", has_it).await;
+        cluster.settled().await;
         // The group is still running, and `full_copy` must include the acknowledged record. The
         // test later repeats this check with a stopped group.
         assert_eq!(

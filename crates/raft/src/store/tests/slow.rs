@@ -9,10 +9,9 @@ use dui_managers::election_timeout::{Lead, TimeoutFloor};
 use dui_managers::ids::{ClusterId, ManagerKind};
 use dui_managers::state::Command;
 use dui_managers::status::RaftStatus;
-use dui_managers::version::ClusterVersion;
 
 use super::cluster::{ALL, Cluster, each, until};
-use crate::group::{Fitness, Group, Lane, ResponseFuture, Transport, Unreached};
+use crate::group::{Group, Lane, ResponseFuture, Transport, Unreached};
 
 /// The duration of a slow sync. It is longer than the election timeout for fast disks.
 const SLOW: Duration = Duration::from_millis(700);
@@ -28,20 +27,8 @@ async fn a_dead_leader_is_replaced_although_a_vote_takes_longer_than_the_shortes
         cluster.start(id).await;
     }
     cluster.begin().await;
-    let first = cluster.leader().await;
     // With logs of different lengths, the voter with the shorter one can spoil the first election.
-    let is_settled = |group: &Group| {
-        group.fitness() == Fitness::Fit && group.version() == ClusterVersion::NEWEST
-    };
-    let end = || cluster.group(first).unwrap().log_end();
-    until("equal logs", || {
-        cluster
-            .groups()
-            .iter()
-            .all(|it| is_settled(it) && it.log_end() == end())
-            .then_some(())
-    })
-    .await;
+    let first = cluster.settled().await;
     assert!(!cluster.groups().iter().any(is_outpaced));
 
     for id in ALL {
