@@ -15,7 +15,7 @@ use dui_managers::state::format::{BadRecord, id_in, ids_in, ids_out, version_in}
 use openraft::EntryPayload;
 use prost::Message;
 
-use crate::types::{Entry, LogId, Membership, Proposal, RaftId, StoredMembership, Vote};
+use crate::types::{Entry, LogId, Membership, RaftId, StoredMembership, Vote, raise_to, raised_by};
 
 /// The fields of a record. A field number is never reused for another meaning.
 pub(crate) mod proto {
@@ -109,11 +109,11 @@ pub(crate) fn encode_entry(entry: &Entry) -> Vec<u8> {
         ..proto::Entry::default()
     };
     let command = match &entry.payload {
-        EntryPayload::Normal(Proposal::Command(command)) => command.encode(),
-        EntryPayload::Normal(Proposal::Version(version)) => {
+        EntryPayload::Normal(command) if let Some(version) = raised_by(command) => {
             out.version = version.0;
             Vec::new()
         }
+        EntryPayload::Normal(command) => command.encode(),
         EntryPayload::Membership(membership) => {
             out.membership = Some(membership_out(membership));
             Vec::new()
@@ -179,8 +179,8 @@ pub(crate) fn decode_entry(bytes: &[u8]) -> Result<Entry, BadRecord> {
     }
     let payload = match (membership, command, version_in(entry.version)?, entry.blank) {
         (Some(membership), None, None, false) => EntryPayload::Membership(membership),
-        (None, Some(command), None, false) => EntryPayload::Normal(Proposal::Command(command)),
-        (None, None, Some(version), false) => EntryPayload::Normal(Proposal::Version(version)),
+        (None, Some(command), None, false) => EntryPayload::Normal(command),
+        (None, None, Some(version), false) => EntryPayload::Normal(raise_to(version)),
         (None, None, None, true) => EntryPayload::Blank,
         _ => return Err(BadRecord::UNKNOWN),
     };

@@ -30,4 +30,3 @@ mod waiting;
 
 #[cfg(feature = "simulation")]
 use simulation as runtime;
-pub use types::Proposal;

@@ -14,7 +14,7 @@ use prost::Message;
 use crate::codec::{decode_entry, encode_entry};
 use crate::rpc::Request;
 use crate::state_machine::{Agreed, pieces};
-use crate::types::{Entry, LogId, Proposal, RaftId, Vote};
+use crate::types::{Entry, LogId, RaftId, Vote};
 
 const CLUSTER: ClusterId = ClusterId(7);
 
@@ -92,7 +92,7 @@ fn vote() -> Vote {
 fn record(index: u64, command: Command) -> Entry {
     Entry {
         log_id: LogId::new(vote().leader_id, index),
-        payload: EntryPayload::Normal(Proposal::Command(command)),
+        payload: EntryPayload::Normal(command),
     }
 }
 

@@ -35,7 +35,7 @@ use crate::repair::LogFault;
 use crate::rpc::fields;
 use crate::runtime::spawn_blocking;
 use crate::store::{LogStore, Pieces, Snapshots, StoreError};
-use crate::types::{Entry, LogId, Proposal, SnapshotMeta, StoredMembership, Types};
+use crate::types::{Entry, LogId, SnapshotMeta, StoredMembership, Types, raised_by};
 
 /// If a batch has more records than this, `apply` yields after the batch, so that other tasks can
 /// run.
@@ -92,13 +92,11 @@ impl Agreed {
             ..Outcome::default()
         };
         let outcome = match entry.payload {
-            EntryPayload::Normal(Proposal::Command(command)) => {
-                Arc::make_mut(state).apply(&command)
-            }
-            EntryPayload::Normal(Proposal::Version(version)) => {
+            EntryPayload::Normal(command) if let Some(version) = raised_by(&command) => {
                 Arc::make_mut(state).raise_version(version);
                 plain(state)
             }
+            EntryPayload::Normal(command) => Arc::make_mut(state).apply(&command),
             EntryPayload::Membership(membership) => {
                 self.membership = StoredMembership::new(Some(entry.log_id), membership);
                 Arc::make_mut(state).note_voters();
@@ -131,12 +129,8 @@ enum Effect {
 impl Effect {
     fn of(entry: &Entry) -> Self {
         match &entry.payload {
-            EntryPayload::Normal(Proposal::Command(Command::Kv(command)))
-                if command.is_renewal() =>
-            {
-                Self::Renewal
-            }
-            EntryPayload::Normal(Proposal::Command(Command::Kv(_))) => Self::Visible,
+            EntryPayload::Normal(Command::Kv(command)) if command.is_renewal() => Self::Renewal,
+            EntryPayload::Normal(Command::Kv(_)) => Self::Visible,
             _ => Self::Nothing,
         }
     }
@@ -324,7 +318,9 @@ impl RaftStateMachine<Types> for StateMachine {
                 let effect = Effect::of(&entry);
                 is_news |= effect == Effect::Nothing;
                 most = most.max(effect);
-                if let EntryPayload::Normal(Proposal::Version(to)) = entry.payload {
+                if let EntryPayload::Normal(command) = &entry.payload
+                    && let Some(to) = raised_by(command)
+                {
                     let version = to.0;
                     tracing::info!(target: "dui", event = "cluster_version_raised", version);
                 }

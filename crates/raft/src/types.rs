@@ -36,30 +36,37 @@ impl From<u64> for RaftId {
     }
 }
 
-/// What a leader proposes in a record of the log.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Proposal {
-    /// Changes the agreed state.
-    Command(Command),
-    /// Raises the cluster version.
-    Version(ClusterVersion),
+/// Ids from this one on stand for cluster versions. A random id does not begin with 96 set bits.
+const VERSION_IDS: u128 = u128::MAX << u32::BITS;
+
+/// The record that raises the cluster version, as it is held in memory.
+///
+/// Programs that read the log match on [`Command`] exhaustively, so it cannot get a variant. They
+/// see a command without an effect. Files and messages have a field of its own for the version.
+pub(crate) fn raise_to(version: ClusterVersion) -> Command {
+    Command::Demote {
+        manager: NodeId(VERSION_IDS + u128::from(version.0)),
+        demoted: false,
+    }
 }
 
-impl fmt::Display for Proposal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Command(command) => command.fmt(f),
-            Self::Version(version) => write!(f, "cluster version {version}"),
-        }
-    }
+/// The inverse of [`raise_to`].
+pub(crate) fn raised_by(command: &Command) -> Option<ClusterVersion> {
+    let Command::Demote {
+        manager,
+        demoted: false,
+    } = command
+    else {
+        return None;
+    };
+    let version = manager.0.checked_sub(VERSION_IDS)?;
+    version.try_into().ok().map(ClusterVersion)
 }
 
 /// The first cluster version that knows this record.
 pub(crate) fn version_of(entry: &Entry) -> ClusterVersion {
     match &entry.payload {
-        EntryPayload::Normal(Proposal::Command(command)) => command.needs().0,
-        EntryPayload::Normal(Proposal::Version(version)) => *version,
+        EntryPayload::Normal(command) => raised_by(command).unwrap_or(command.needs().0),
         EntryPayload::Blank | EntryPayload::Membership(_) => ClusterVersion::FIRST,
     }
 }
@@ -67,7 +74,7 @@ pub(crate) fn version_of(entry: &Entry) -> ClusterVersion {
 openraft::declare_raft_types!(
     /// The type configuration that dui passes to openraft.
     pub Types:
-        D = Proposal,
+        D = Command,
         R = Outcome,
         NodeId = RaftId,
         Node = ManagerKind,

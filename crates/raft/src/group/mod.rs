@@ -63,7 +63,7 @@ use crate::rpc::call::{Question, Reply};
 use crate::runtime::spawn_blocking;
 use crate::state_machine::{Agreed, KvObserver, Loaded, Raft, StateMachine};
 use crate::store::{self, Opened, StoreError};
-use crate::types::{Proposal, RaftId, Types};
+use crate::types::{RaftId, Types};
 pub(crate) use checkpoints::{Checkpoint, Checks};
 use config::config;
 pub use fitness::Fitness;
@@ -400,7 +400,7 @@ impl Group {
     pub async fn write(&self, command: Command) -> Result<Outcome, GroupError> {
         self.trusted()?;
         self.admit(&command).await?;
-        let written = self.raft.client_write(Proposal::Command(command)).await;
+        let written = self.raft.client_write(command).await;
         Ok(written.map_err(write_error)?.data)
     }
 

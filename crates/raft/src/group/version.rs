@@ -14,7 +14,7 @@ use super::{Group, GroupError, Lane};
 use crate::bugs::CopyBug;
 use crate::lock::lock;
 use crate::rpc::call::Question;
-use crate::types::{Proposal, RaftId};
+use crate::types::{RaftId, raise_to};
 
 /// The pause between two attempts to raise the version.
 const AGAIN: Duration = Duration::from_secs(1);
@@ -73,9 +73,7 @@ impl Group {
         while self.version() < ClusterVersion::NEWEST {
             // The managers are known only when the records of earlier leaders are applied.
             if self.confirm().await.is_ok() && self.all_know(ClusterVersion::NEWEST).await {
-                let raising = self
-                    .raft
-                    .client_write(Proposal::Version(ClusterVersion::NEWEST));
+                let raising = self.raft.client_write(raise_to(ClusterVersion::NEWEST));
                 // The loop sees whether it has worked.
                 let _ = timeout(AGAIN, raising).await;
             }

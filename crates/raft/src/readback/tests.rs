@@ -14,6 +14,7 @@ use prost::encoding::{DecodeContext, bytes, decode_key, skip_field};
 
 use super::*;
 use crate::rpc::fields;
+use crate::types::raise_to;
 
 const ID: RequestId = RequestId {
     series: 1,
@@ -177,7 +178,7 @@ fn a_state_with_an_unknown_field_at_any_depth_is_refused() {
 fn a_later_cluster_version_is_refused() {
     let later = ClusterVersion(ClusterVersion::NEWEST.0 + 1);
     let entry = Entry {
-        payload: EntryPayload::Normal(Proposal::Version(later)),
+        payload: EntryPayload::Normal(raise_to(later)),
         ..kv(Change::Sweep(0))
     };
     assert_eq!(decode_entry(&encode_entry(&entry)), Err(BadRecord::UNKNOWN));

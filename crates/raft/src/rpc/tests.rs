@@ -12,7 +12,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::state_machine::Agreed;
-use crate::types::{Entry, Membership, Proposal, StoredMembership};
+use crate::types::{Entry, Membership, StoredMembership};
 
 const ANN: NodeId = NodeId(1);
 const BO: NodeId = NodeId(2);
@@ -67,7 +67,7 @@ fn entries() -> Vec<Entry> {
         },
     ];
     let mut payloads = vec![EntryPayload::Blank, EntryPayload::Membership(membership())];
-    payloads.extend(commands.map(Proposal::Command).map(EntryPayload::Normal));
+    payloads.extend(commands.map(EntryPayload::Normal));
     let numbered = payloads.into_iter().enumerate();
     numbered
         .map(|(index, payload)| Entry {

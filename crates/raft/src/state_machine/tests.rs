@@ -26,7 +26,7 @@ fn log_id(index: u64) -> LogId {
 fn record(index: u64, command: Command) -> Entry {
     Entry {
         log_id: log_id(index),
-        payload: EntryPayload::Normal(Proposal::Command(command)),
+        payload: EntryPayload::Normal(command),
     }
 }
 
@@ -205,4 +205,19 @@ async fn records_for_the_consistent_entries_wake_their_observer_alone() {
 
     apply(vec![kv(5, put), joined(7)]).await;
     assert!(agreed.has_changed().unwrap());
+}
+
+#[test]
+fn a_program_that_replays_the_log_sees_a_new_version_as_a_command_without_an_effect() {
+    let version = dui_managers::version::ClusterVersion::NEWEST;
+    let command: Command = crate::types::raise_to(version);
+    assert_eq!(raised_by(&command), Some(version));
+    let mut state = State::default();
+    state.apply(&Command::Decide {
+        decision: dui_managers::bootstrap::Decision::Created,
+        base: 0,
+    });
+    let before: Vec<_> = state.pieces().collect();
+    state.apply(&command);
+    assert_eq!(state.pieces().collect::<Vec<_>>(), before);
 }

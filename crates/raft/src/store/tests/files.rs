@@ -19,7 +19,7 @@ use super::{
     story, take, vote,
 };
 use crate::state_machine::StateMachine;
-use crate::types::{Entry, Proposal};
+use crate::types::{Entry, raise_to};
 
 #[test]
 fn other_tasks_and_the_writer_go_on_while_purged_entries_are_freed() {
@@ -194,7 +194,7 @@ fn a_log_of_version_1_is_read_and_replaced() {
     Header::decode(&disk.contents(&name_of(5)), &version_1).unwrap();
     block_on(async {
         let mut log = open(&disk).unwrap().log;
-        let payload = EntryPayload::Normal(Proposal::Version(ClusterVersion::ANNOUNCED));
+        let payload = EntryPayload::Normal(raise_to(ClusterVersion::ANNOUNCED));
         let raise = Entry {
             log_id: log_id(3, 9),
             payload,

@@ -39,7 +39,7 @@ use super::held::{Change, Held};
 use super::{LogStore, Opened, Snapshots, StoreError, open_on};
 use crate::codec::encode_entry;
 use crate::state_machine::StateMachine;
-use crate::types::{Entry, LogId, Proposal, RaftId, Types, Vote};
+use crate::types::{Entry, LogId, RaftId, Types, Vote};
 
 /// The next log file begins only after the current file exceeds this size in bytes. The value is
 /// small, so that even a short test creates several files.
@@ -149,7 +149,7 @@ fn entry(term: u64, index: u64, bytes: usize) -> Entry {
     };
     Entry {
         log_id: log_id(term, index),
-        payload: EntryPayload::Normal(Proposal::Command(view)),
+        payload: EntryPayload::Normal(view),
     }
 }
 
