@@ -18,9 +18,11 @@ def main(show):
     lab.need("docker", "install Docker Engine")
     lab.need("debootstrap", "apt-get install debootstrap")
     lab.need("cargo", "install Rust from https://rustup.rs")
-    show.say("     `make deb` builds the package; the first time, it installs cargo-deb")
-    subprocess.run(["make", "--silent", "deb"], cwd=lab.REPO, check=True, stdout=subprocess.DEVNULL)
-    built = (lab.target() / "x86_64-unknown-linux-gnu/debian").glob("dui_*.deb")
+    show.say("     `make deb` builds the package")
+    show.binary = lab.binary()
+    subprocess.run(["make", "--old-file=static", "deb", f"PACKED={show.binary}"], cwd=lab.REPO, check=True,
+                   stdout=subprocess.DEVNULL)
+    built = (lab.target() / "dist").glob("dui_*.deb")
     package = max(built, key=lambda path: path.stat().st_mtime)
     show.say(f"     {package.name}: {package.stat().st_size / 1e6:.1f} MB")
     machines.image(IMAGE, "bookworm", ["systemd", "systemd-sysv", "dbus"])
@@ -43,7 +45,13 @@ def life(show, machine):
     upgrade(show, machine, first["id"])
     for page in "/usr/share/man/man1/dui.1.gz", "/usr/share/bash-completion/completions/dui":
         show.must(machine.tries("test", "-s", page)[0] == 0, f"it has {page}")
+    machine.sh("systemctl", "disable", "--now", "dui")
+    machine.sh("dpkg", "--install", "/next.deb")
+    state = [machine.tries("systemctl", question, "dui")[1] for question in ("is-enabled", "is-active")]
+    show.must(state == ["disabled", "inactive"], f"an upgrade leaves a disabled service {' and '.join(state)}")
+    machine.sh("systemctl", "enable", "--now", "dui")
     machine.sh("dpkg", "--purge", "dui")
+    show.must(node(machine) is None, "a purge stops the service")
     left = machine.tries("find", "/etc/dui", "/var/lib/dui", "/usr/bin/dui", "/usr/lib/systemd/system/dui.service",
                          "/etc/systemd/system/multi-user.target.wants/dui.service")[1]
     show.must(not left, f"after a purge nothing is left {left}")

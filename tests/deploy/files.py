@@ -173,7 +173,7 @@ class Files(unittest.TestCase):
         self.assertLessEqual({f"!{folder}" for folder in folders}, set(kept))
 
     def test_every_script_can_be_parsed_and_run(self):
-        scripts = [*(REPO / "deploy").rglob("*.sh"), *(REPO / "deploy/debian").iterdir()]
+        scripts = [*(REPO / "deploy").rglob("*.sh"), *(REPO / "deploy/debian").glob("p*")]
         self.assertGreater(len(scripts), 5)
         for script in scripts:
             shell = script.read_text().splitlines()[0].removeprefix("#!").split()[-1]
