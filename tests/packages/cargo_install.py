@@ -1,0 +1,22 @@
+"""dui from `cargo install --git` names its commit, and forms a cluster of three with a lock.
+
+There is no `--locked`, so cargo takes the newest libraries that the manifests allow.
+PACKAGES_PROFILE=dev shortens the build.
+"""
+
+from tests.harness import lab, verdict
+from tests.packages import user
+
+
+def main(show):
+    commit = user.succeed("git", "rev-parse", "HEAD", cwd=lab.REPO)[:12]
+    with user.empty_directory() as root:
+        show.say(f"     building with the profile {user.PROFILE}")
+        user.cargo("install", "--git", user.GIT_URL, "--profile", user.PROFILE, "--root", root, "dui-cli")
+        version = user.succeed(root / "bin/dui", "--version").strip()
+        show.must(version.endswith(f"({commit})"), f"{version} names the commit {commit}")
+        user.three_with_a_lock(show, root / "bin/dui")
+
+
+if __name__ == "__main__":
+    verdict.run("cargo-install", main, namespace=False, limits=[__doc__.splitlines()[0]])
