@@ -9,15 +9,14 @@
 #   make bench  the benchmarks, about 25 minutes; BENCH=members runs one, BENCH=list names them
 #   make results  put the results of the latest runs into bench/results and the documents
 #   make fuzz   throw bytes at the codec, the peer, HTTP, the files with secrets and log records, FUZZ_SECONDS each (60)
-#   make image  a container image of the static binary, without a registry
-#   make deb    a Debian package of it, with a service for systemd
+#   make dist   all packages, in target/dist; make tarball, make deb and make image build one
 #   make install  the release binary into ~/.cargo/bin
 #   make docs-site  the documents as a site, in target/docs-site
 
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := run
-.PHONY: run check test install fuzz fmt clippy deny unit nodes binary network go python docker docs tools static image image-files deb manifests stripped deploy-test docs-site pages \
+.PHONY: run check test install fuzz fmt clippy deny unit nodes binary network go python docker docs tools static image image-files deb tarball dist manifests stripped deploy-test docs-site pages \
 	mistakes loopback beside-unit beside-stories copies lint harness checker compat soak bench results
 
 FUZZ_SECONDS ?= 60
@@ -28,11 +27,6 @@ STATIC_TARGET := $(shell uname -m)-unknown-linux-gnu
 CRATES := $(or $(CARGO_HOME),$(HOME)/.cargo)/registry/src
 STATIC_FLAGS := -C target-feature=+crt-static -C relocation-model=static --cfg getrandom_backend="linux_getrandom" \
 	--remap-path-prefix=$(CRATES)=crates
-# The image names the commit, with a + if files differ from it.
-COMMIT ?= $(shell git describe --always --abbrev=12 --exclude='*' --dirty=+ 2>/dev/null)
-# The image has the date of the commit.
-SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
-VERSION = $(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 
 run:
 	@cargo run -p dui-cli -- up
@@ -67,9 +61,10 @@ beside-stories:
 loopback:
 	@$(IN_TURN) go python pages
 
-# The files in deploy, without Docker and without a cluster.
+# The files in deploy and the manifests of the crates, without Docker and without a cluster.
 manifests: tools
 	@python3 -m tests.deploy.files
+	@python3 -m tests.packages.manifests
 
 fmt:
 	@cargo fmt --all --check
@@ -195,29 +190,13 @@ tools:
 static:
 	@RUSTFLAGS='$(STATIC_FLAGS)' cargo build --release --target $(STATIC_TARGET) -p dui-cli
 
-# What the image has, in target/image.
-image-files: static
-	@out="$${CARGO_TARGET_DIR:-target}"; rm -rf "$$out/image"; mkdir -p "$$out/image/data" "$$out/image/licenses"; \
-	strip -o "$$out/image/dui" "$$out/$(STATIC_TARGET)/release/dui"; \
-	cp LICENSE "$$out/image/licenses"; \
-	xtask/notices $(STATIC_TARGET) "$$out/image/licenses"
+PACKED = $${CARGO_TARGET_DIR:-target}/$(STATIC_TARGET)/release/dui
+dist: tools static
+	@rm -rf "$${CARGO_TARGET_DIR:-target}/dist"
+	@xtask/dist "$(PACKED)" tarball deb image chart wheel sbom
 
-# Two builds of one commit give the same image. The first one, with the time of the
-# build in it, is removed.
-image: image-files
-	@built="$$(docker build --quiet --tag dui --tag dui:$(VERSION) --file deploy/docker/Dockerfile \
-		--build-arg VERSION=$(VERSION) --build-arg COMMIT=$(COMMIT) "$${CARGO_TARGET_DIR:-target}/image")"; \
-	docker save dui dui:$(VERSION) | xtask/redate $(SOURCE_DATE_EPOCH) | docker load --quiet; \
-	docker image rm "$$built" >/dev/null
-
-deb: static
-	@out="$${CARGO_TARGET_DIR:-target}/$(STATIC_TARGET)/release"; \
-	rm -rf "$$out/deb"; mkdir -p "$$out/deb"; \
-	"$$out/dui" man --dir "$$out/deb/man"; gzip --best --no-name "$$out"/deb/man/*.1; \
-	for shell in bash zsh fish; do "$$out/dui" completions $$shell >"$$out/deb/dui.$$shell"; done; \
-	xtask/notices $(STATIC_TARGET) "$$out/deb"; \
-	cargo deb --version >/dev/null 2>&1 || cargo install --locked cargo-deb; \
-	cargo deb --no-build --package dui-cli --target $(STATIC_TARGET)
+tarball deb image image-files: static
+	@xtask/dist "$(PACKED)" $@
 
 fuzz:
 	@cargo fuzz --version >/dev/null 2>&1 || cargo install --locked cargo-fuzz
