@@ -1,4 +1,4 @@
-"""Holder: the command that `dui lock` runs in the show `exclusion`.
+"""Holder: the command that `dui lock` runs in the test `exclusion`.
 
     holder.py STORE KIND
 

@@ -10,7 +10,7 @@ First the clients read from the copy of any manager, without asking the leader. 
 that mistake. Otherwise it would prove nothing.
 
 `SOAK_MINUTES` sets a shorter time than an hour, to try the show. With a build that makes another mistake
-(`DUI_BIN`), five minutes must be enough to find it. The show `groups` makes more mistakes.
+(`DUI_BIN`), five minutes must be enough to find it. The test `groups` makes more mistakes.
 """
 
 import random
