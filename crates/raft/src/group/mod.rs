@@ -63,7 +63,7 @@ use crate::rpc::call::{Question, Reply};
 use crate::runtime::spawn_blocking;
 use crate::state_machine::{Agreed, KvObserver, Loaded, Raft, StateMachine};
 use crate::store::{self, Opened, StoreError};
-use crate::types::{RaftId, Types};
+use crate::types::{RaftId, Types, raised_by};
 pub(crate) use checkpoints::{Checkpoint, Checks};
 use config::config;
 pub use fitness::Fitness;
@@ -399,6 +399,12 @@ impl Group {
     /// other error, nothing was written.
     pub async fn write(&self, command: Command) -> Result<Outcome, GroupError> {
         self.trusted()?;
+        if raised_by(&command).is_some() {
+            // No manager has such an id. In the log, the command would pass for a new version.
+            self.confirm().await?;
+            let revision = self.agreed.borrow().state.revision();
+            return Ok(Outcome { revision, kv: None });
+        }
         self.admit(&command).await?;
         let written = self.raft.client_write(command).await;
         Ok(written.map_err(write_error)?.data)

@@ -126,3 +126,16 @@ async fn a_remaining_manager_has_every_record_of_its_log_even_without_a_known_ma
         assert!(applied < acknowledged && whole.unknown > 0, "{whole:?}");
     }
 }
+
+#[tokio::test]
+async fn no_command_of_a_caller_passes_for_a_cluster_version() {
+    let (cluster, leader) = Cluster::led().await;
+    let group = cluster.group(leader).unwrap();
+    let before = (group.version(), group.log_end());
+    let command = Command::Demote {
+        manager: NodeId(u128::MAX),
+        demoted: false,
+    };
+    group.write(command).await.unwrap();
+    assert_eq!((group.version(), group.log_end()), before);
+}
