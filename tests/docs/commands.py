@@ -9,7 +9,7 @@ Each page has three hosts on one network: ann, bo and cy, with the addresses 10.
 after the language. They are not visible on the page:
 
     sh,norun REASON     does not run here, because another test runs the same commands.
-                        REASON names that test: "the show NAME", or the path of its file
+                        REASON names that test by the path of its file
     sh,bo               runs on the host bo instead of ann; also sh,cy
     sh,second           runs in a second terminal on ann
     sh,each             runs on all three hosts

@@ -44,7 +44,7 @@ def ext4(place):
 def disks(show, hosts, mount=tmpfs):
     """Creates a small disk in memory for each host. Other processes cannot see these disks."""
     if ctypes.CDLL(None, use_errno=True).unshare(NEW_MOUNTS) != 0:
-        raise lab.CannotRun(f"no mount namespace ({os.strerror(ctypes.get_errno())}): run the show as root")
+        raise lab.CannotRun(f"no mount namespace ({os.strerror(ctypes.get_errno())}): run this as root")
     net.sh("mount", "--make-rprivate", "/")
     with contextlib.ExitStack() as mounted:
         for place in (disk(show, host) for host in hosts):

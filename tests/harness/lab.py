@@ -216,11 +216,11 @@ def enter_namespace():
     new_user, new_net = 0x10000000, 0x40000000
     uid, gid = os.getuid(), os.getgid()
     if not sys.platform.startswith("linux"):
-        raise CannotRun(f"the shows need Linux, this is {sys.platform}")
+        raise CannotRun(f"this program needs Linux, this is {sys.platform}")
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.unshare(new_net if uid == 0 else new_net | new_user) != 0:
         why = os.strerror(ctypes.get_errno())
-        raise CannotRun(f"no network namespace ({why}): run the show as root")
+        raise CannotRun(f"no network namespace ({why}): run this as root")
     if uid != 0:
         pathlib.Path("/proc/self/setgroups").write_text("deny")
         pathlib.Path("/proc/self/uid_map").write_text(f"0 {uid} 1")

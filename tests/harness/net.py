@@ -160,7 +160,7 @@ class Host:
             except FileNotFoundError:
                 pass
             time.sleep(0.002)
-        raise lab.CannotRun("no network namespace for a host: run the show as root")
+        raise lab.CannotRun("no network namespace for a host: run this as root")
 
 
 class HostNode(Node):

@@ -3,7 +3,7 @@
 //!
 //! Run it with `cargo run -p dui-node --example many_lives -- 1000`. Each node is alone,
 //! creates a cluster in memory, and leaves before the next one starts. After every 100
-//! nodes, the example prints the resident memory of the process. The benchmark `many-lives`
+//! nodes, the example prints the resident memory of the process. The long test `many-lives`
 //! compares these numbers.
 
 use std::error::Error;

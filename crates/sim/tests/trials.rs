@@ -1,4 +1,4 @@
-//! Trials: tests with one long fault. The benchmark `partition-24h` runs the same tests for hours.
+//! Trials: tests with one long fault. The long test `partition-24h` runs the same tests for hours.
 
 #![allow(clippy::unwrap_used)]
 
