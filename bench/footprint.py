@@ -12,6 +12,8 @@ from tests.harness import crowd, lab, peers, scales, stores, verdict
 WORKERS = verdict.scaled(100, least=5)
 SETTLE_S, WINDOW_S = verdict.scaled(15), verdict.scaled(30)
 ANONYMOUS_MIB_MAX, CPU_PERCENT_MAX, BYTES_PER_S_MAX = 3.0, 0.12, 260
+# 26 MiB of this are the tables of the Raft library (docs/design.md).
+MANAGER_MIB_MAX = 31
 ETHERNET_HEADER, IP_UDP_HEADERS = 14, 28
 CPU, TRAFFIC = "CPU time", "traffic sent"
 UNITS = {scales.ANONYMOUS: "MiB", scales.PSS: "MiB", CPU: "% of a core", TRAFFIC: "bytes/s"}
@@ -39,6 +41,8 @@ def managers(show: verdict.Show, uncounted: int) -> None:
         store.end()
     for what, unit in UNITS.items():
         show.figure("memory", f"an idle manager of 3: {what}", unit, costs[0][what], "etcd", costs[1][what])
+    most = max(costs[0][scales.ANONYMOUS])
+    show.must(most <= MANAGER_MIB_MAX, f"an idle manager: {most:.1f} MiB anonymous; at most {MANAGER_MIB_MAX}")
 
 
 def workers(show: verdict.Show, uncounted: int) -> None:
@@ -93,6 +97,6 @@ if __name__ == "__main__":
     verdict.run("footprint", main, namespace=False, limits=[
         f"workers rest for {SETTLE_S} s, and are measured for {WINDOW_S} s; "
         f"managers for {scales.SETTLE_S} s and {WINDOW_S / 3:.0f} s",
-        f"each worker: anonymous memory <= {ANONYMOUS_MIB_MAX} MiB",
+        f"each worker: anonymous memory <= {ANONYMOUS_MIB_MAX} MiB; each manager: <= {MANAGER_MIB_MAX} MiB",
         f"mean of the workers: <= {CPU_PERCENT_MAX} % of a core, <= {BYTES_PER_S_MAX} bytes/s",
     ])
