@@ -4,7 +4,7 @@
 #   make check  formatting, lints, licences and quick unit tests: for every edit
 #   make test   everything a change must pass; installs what it needs
 #   make deploy-test  more of what runs in containers, about 15 minutes
-#   make compat  build each release, and upgrade clusters from it under load
+#   make compat  compare with each release, and upgrade from it; COMPAT=surface runs one part
 #   make soak   the long tests, for many hours; SOAK=store runs one, SOAK=list names them
 #   make bench  the benchmarks, about 25 minutes; BENCH=members runs one, BENCH=list names them
 #   make results  put the results of the latest runs into bench/results and the documents
@@ -124,7 +124,7 @@ checker:
 	@cargo build --quiet --workspace --bin dui-linearizability
 
 compat: tools binary checker
-	@python3 -m tests.compat.upgrade
+	@python3 -m tests.harness.runner soak $(or $(COMPAT),compat/)
 
 # A program that needs the release binary or the image builds it.
 soak: tools $(if $(filter list,$(SOAK)),,binary checker)

@@ -4,12 +4,10 @@ import os
 import pathlib
 import typing
 
-from tests.harness import lab
+from tests.compat import build
 from tests.robustness import snapshots
 
 FIXTURES = pathlib.Path(__file__).with_name("fixtures")
-# Some commits optimise their dev profile, which makes the build several times longer.
-QUICK = ("profile.dev.debug=false", "profile.dev.opt-level=0", 'profile.dev.package."*".opt-level=0')
 
 
 class Release(typing.NamedTuple):
@@ -31,7 +29,8 @@ class Release(typing.NamedTuple):
             path = pathlib.Path(directory).resolve() / f"dui-{self.commit}"
             if path.exists():
                 return str(path)
-        return lab.build_commit(say, self.commit, *(f"--config={setting}" for setting in QUICK))
+        say(f"     {self.commit} is built in {build.directory(self.commit)}")
+        return str(build.binary(self.commit))
 
 
 RELEASES = [Release("4ec9aad4", 1), Release("8f292eb4", 2)]

@@ -112,23 +112,6 @@ def binary():
     return str(target() / f"{os.uname().machine}-unknown-linux-gnu" / "release" / "dui")
 
 
-def build_commit(say, before, *flags):
-    """Builds a commit once below the target directory, with these flags of cargo. Returns its binary."""
-    tree = target().resolve() / f"before-{before}"
-    binary = tree / "target" / "debug" / "dui"
-    if not binary.exists():
-        need("git", "apt-get install git")
-        need("cargo", "install Rust from https://rustup.rs")
-        say(f"     building {before} in {tree}")
-        if not tree.exists():
-            # Forced: git still knows a tree that was removed with the target directory.
-            subprocess.run(["git", "worktree", "add", "--force", "--quiet", "--detach", tree, before],
-                           cwd=REPO, check=True)
-        subprocess.run(["cargo", "build", "--quiet", "--locked", "-p", "dui-cli", *flags], cwd=tree, check=True,
-                       env=os.environ | {"CARGO_TARGET_DIR": str(tree / "target")})
-    return str(binary)
-
-
 def test_build():
     """Builds the programs and examples as `make test` does. Returns their directory.
 
