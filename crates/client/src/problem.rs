@@ -125,7 +125,6 @@ codes! {
     NotParted = "not_parted", 409, "There is nothing to recover";
     NotAManager = "not_a_manager", 409, "The node is not a live manager";
     NotAVoter = "not_a_voter", 409, "The manager does not vote";
-    ServesNoApi = "serves_no_api", 409, "The manager serves no API";
     NoQuorum = "no_quorum", 409, "The remaining managers would have no quorum";
     HasQuorum = "has_quorum", 409, "The cluster has a quorum";
     HasCluster = "has_cluster", 409, "The manager belongs to a cluster";
@@ -163,6 +162,8 @@ codes! {
     TombstonesFull = "tombstones_full", 507, "No memory is left for tombstones";
     ForgottenFull = "forgotten_full", 507, "No more ids can be forgotten";
     NotStored = "not_stored", 507, "The write could not be stored";
+    // New codes go to the end: programs can cast a code to its position.
+    ServesNoApi = "serves_no_api", 409, "The manager serves no API";
 }
 
 #[cfg(test)]
