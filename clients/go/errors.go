@@ -115,7 +115,6 @@ const (
 	CodeNotParted          Code = "not_parted"
 	CodeNotAManager        Code = "not_a_manager"
 	CodeNotAVoter          Code = "not_a_voter"
-	CodeServesNoAPI        Code = "serves_no_api"
 	CodeNoQuorum           Code = "no_quorum"
 	CodeHasQuorum          Code = "has_quorum"
 	CodeHasCluster         Code = "has_cluster"
@@ -153,6 +152,7 @@ const (
 	CodeTombstonesFull     Code = "tombstones_full"
 	CodeForgottenFull      Code = "forgotten_full"
 	CodeNotStored          Code = "not_stored"
+	CodeServesNoAPI        Code = "serves_no_api"
 )
 
 // CodeOf returns the code of a refused request. If the error is not from a node, the

@@ -142,7 +142,6 @@ Code = Literal[
     "not_parted",
     "not_a_manager",
     "not_a_voter",
-    "serves_no_api",
     "no_quorum",
     "has_quorum",
     "has_cluster",
@@ -180,5 +179,6 @@ Code = Literal[
     "tombstones_full",
     "forgotten_full",
     "not_stored",
+    "serves_no_api",
 ]
 """The codes of this version. A newer node may have more."""
