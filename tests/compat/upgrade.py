@@ -49,4 +49,4 @@ if __name__ == "__main__":
     parser.add_argument("--ways", nargs="+", choices=WAYS, default=WAYS)
     chosen = parser.parse_args()
     limits = ["after an upgrade under load, everything is equal; until the version rises, a manager can go back"]
-    verdict.run("compat", lambda show: main(show, chosen), limits, namespace=False)
+    verdict.run("upgrade", lambda show: main(show, chosen), limits, namespace=False)

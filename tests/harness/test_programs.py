@@ -31,6 +31,11 @@ class Programs(unittest.TestCase):
                     if isinstance(node, ast.Attribute) and ast.unparse(node.value) in modules.keys() - variables:
                         self.assertTrue(hasattr(modules[node.value.id], node.attr), ast.unparse(node))
 
+    def test_each_writes_its_result_under_its_own_name(self):
+        for program in PROGRAMS:
+            names = re.findall(r'(?:verdict|cases)\.run\(\s*"(.+?)"', SOURCES[REPO / program.path])
+            self.assertEqual(names, [program.name])
+
     def test_no_two_have_one_name(self):
         names = [program.name for program in PROGRAMS]
         self.assertCountEqual(names, set(names))
