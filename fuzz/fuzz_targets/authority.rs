@@ -6,9 +6,9 @@
 #![no_main]
 
 // The adapter is private to `dui-api` and uses nothing else of it, so it is compiled here.
-#[path = "../../crates/api/src/http2/authority/mod.rs"]
+#[path = "../../crates/api/src/server/http2/authority/mod.rs"]
 mod authority;
-#[path = "../../crates/api/src/http2/authority/check.rs"]
+#[path = "../../crates/api/src/server/http2/authority/check.rs"]
 mod check;
 
 use authority::Adapter;

@@ -11,11 +11,11 @@ use dui_node::{Budget, Consumer, Full, Handle, HandleError, LeaveOutcome, Shares
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep_until};
 
-use crate::auth::{Failures, Policy, Principal, Tokens};
+use crate::access::auth::{Failures, Policy, Principal, Tokens};
+use crate::access::rates::Rates;
 use crate::queries::Taken;
-use crate::rates::Rates;
 use crate::requests::Requests;
-use crate::tls::Tls;
+use crate::server::tls::Tls;
 
 /// The default limit for open event streams. To change the limit, use [`App::with_watchers`]. Each
 /// stream needs a connection and a few kilobytes. A dashboard needs one stream.

@@ -14,23 +14,23 @@ use dui_client::Code;
 use utoipa::OpenApi;
 use utoipa::openapi::path::{Operation, PathItem};
 
-use crate::answer::Json;
+use crate::access::guard::Routes;
+use crate::access::permission::{Needs, Restricted};
 use crate::app::App;
 use crate::consistent::txn::TXN_BYTES_MAX;
 use crate::consistent::{elections, lease, locks, txn};
+use crate::control::recover::BACKUP_BYTES_MAX;
+use crate::control::{
+    cluster, doctor, events, health, keys, leader, managers, members, recover, status, views,
+};
 use crate::etcd::Call;
-use crate::flat::flatten;
-use crate::guard::Routes;
-use crate::openapi::{Always, allow_empty_body, frame, health_port};
-use crate::permission::{Needs, Restricted};
-use crate::recover::BACKUP_BYTES_MAX;
-use crate::refusal::{Refusal, short};
+use crate::exchange::answer::Json;
+use crate::exchange::flat::flatten;
+use crate::exchange::openapi::{Always, allow_empty_body, frame, health_port};
+use crate::exchange::refusal::{Refusal, short};
 use crate::shared::VALUE_BYTES_MAX;
 use crate::shared::batch::BATCH_BYTES_MAX;
-use crate::{
-    cluster, consistent, doctor, etcd, events, health, keys, leader, managers, members, queries,
-    recover, shared, status, views, watch,
-};
+use crate::{consistent, etcd, queries, shared, watch};
 
 /// One operation of the OpenAPI document, and the role that it requires.
 struct Described {
@@ -278,7 +278,7 @@ mod tests {
     use serde_json::Value;
 
     use super::*;
-    use crate::refusal::PROBLEM_JSON;
+    use crate::exchange::refusal::PROBLEM_JSON;
 
     /// The method, path and role of each route. They must stay stable, because users'
     /// programs rely on them.

@@ -3,7 +3,7 @@
 //! The core gets the time and the random bytes as arguments. The core's timers use
 //! `CLOCK_BOOTTIME`, which continues while the machine sleeps. So the core notices that the machine
 //! has slept. The timers of tokio use `CLOCK_MONOTONIC`, which stops while the machine sleeps. So
-//! after a sleep, such a timer may fire too late, but never too early. The [alarm](crate::alarm) of
+//! after a sleep, such a timer may fire too late, but never too early. The [alarm](crate::event_loop::alarm) of
 //! the core uses the core's clock.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

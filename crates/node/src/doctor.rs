@@ -20,18 +20,18 @@ use tokio::net::TcpSocket;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::core_handle::HandleError;
 use crate::discovery::{ProviderState, Reach};
 use crate::error::StartError;
+use crate::event_loop::core_handle::HandleError;
 use crate::handle::Handle;
-use crate::holder::Holder;
-use crate::host_ip::HostIp;
-use crate::interfaces::Interface;
+use crate::host::holder::Holder;
+use crate::host::host_ip::HostIp;
+use crate::host::interfaces::Interface;
+use crate::host::place::Place;
+use crate::host::ports;
 use crate::kit::Kit;
 use crate::node::Node;
 use crate::options::{Host, Options, PeerPlace, Port, Provider};
-use crate::place::Place;
-use crate::ports;
 use crate::resolve::look_up;
 
 /// The polling interval while this module waits for an examination or a lookup to finish.

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use dui_disk::{FILES_REMEDY, is_out_of_files};
 
-use crate::holder::Holder;
-use crate::place::Place;
+use crate::host::holder::Holder;
+use crate::host::place::Place;
+use crate::own::tags::TagError;
 use crate::storage::StorageError;
-use crate::tags::TagError;
 
 /// Why a node did not start.
 #[derive(Debug, thiserror::Error)]

@@ -11,16 +11,16 @@ use dui_core::{
 };
 use tokio::sync::{Mutex, oneshot};
 
-use crate::budget::Budget;
-use crate::core_handle::{CoreHandle, HandleError, Request};
 use crate::discovery::{Board, ProviderState};
+use crate::event_loop::core_handle::{CoreHandle, HandleError, Request};
+use crate::event_loop::leave::LeaveOutcome;
+use crate::event_loop::replies::ReplyTo;
 use crate::health::Monitor;
 use crate::history::{EventStream, History};
 use crate::kit::Kit;
-use crate::leave::LeaveOutcome;
+use crate::limits::budget::Budget;
 use crate::managers::ManagersState;
 use crate::query::Desk;
-use crate::replies::ReplyTo;
 use crate::rpc::{RpcClient, Tunnels};
 use crate::shared::{SharedWrite, WriteRequest, WriteResult};
 use crate::streams::Security;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::free_space::FreeSpace;
+use crate::host::free_space::FreeSpace;
 use crate::options::{Options, Provider};
 
 /// The node options that are needed for network diagnosis.

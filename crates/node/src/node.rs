@@ -12,34 +12,36 @@ use dui_managers::voters::Rules as Voting;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
-use crate::alarm::Alarm;
-use crate::budget::Budget;
 use crate::consistent::{Policy, Replica};
-use crate::core_handle::CoreHandle;
 use crate::discovery::Discovery;
-use crate::driver::Driver;
 use crate::error::StartError;
+use crate::event_loop::alarm::Alarm;
+use crate::event_loop::core_handle::CoreHandle;
+use crate::event_loop::driver::Driver;
+use crate::event_loop::moving::Home;
+use crate::event_loop::shell::{DataDir, Shell};
 use crate::handle::Handle;
 use crate::health::{self, HealthService, Monitor};
 use crate::history::History;
-use crate::host_ip::without_zone;
-use crate::interfaces::Watch;
+use crate::host::host_ip::without_zone;
+use crate::host::interfaces::Watch;
+use crate::host::names;
+use crate::host::sizing::Needs;
 use crate::kit::Kit;
+use crate::limits::budget::Budget;
 use crate::location::follow::Follower;
 use crate::location::{Location, Rules};
 use crate::managers::record_file::{self, Lost, Written};
 use crate::managers::serving::seek_heirs;
 use crate::managers::{ManagersState, RaftService, Runner};
-use crate::moving::Home;
 use crate::options::{CLOCK_AHEAD_MAX_MIN, Options};
+use crate::own::tags::check_tags;
+use crate::own::{own_keys, own_tags};
 use crate::query::{Desk, QueryService};
 use crate::rpc::{RpcClient, RpcServer};
-use crate::shell::{DataDir, Shell};
-use crate::sizing::Needs;
 use crate::storage::{Reckoning, State, StorageError, Store, Writer, off_thread};
 use crate::streams::{Security, Streams};
-use crate::tags::check_tags;
-use crate::{clock, entries, names, own_keys, own_tags};
+use crate::{clock, entries};
 
 /// A running node. If this value is dropped, the node stops at once, without telling the cluster
 /// that it is leaving. [`Node::stop`] does the same.

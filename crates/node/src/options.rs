@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use dui_core::{ClusterName, Keyring, NodeName, Role};
 
-use crate::place::{self, Place};
-use crate::tags::Tags;
+use crate::host::place::{self, Place};
+use crate::own::tags::Tags;
 
 /// A port number, and whether an operator has set this number. If the node runs on loopback and its
 /// default port is in use, the node takes the next free port.

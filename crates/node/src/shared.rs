@@ -13,7 +13,7 @@ use dui_core::{
     Acks, Entry, EntryKey, Lost, Now, Peer, Ticket, Wanted, Write, WriteError, Written,
 };
 
-use crate::replies::{Reply, ReplyTo};
+use crate::event_loop::replies::{Reply, ReplyTo};
 
 /// A write of a shared entry.
 #[derive(Clone, Debug, PartialEq, Eq)]

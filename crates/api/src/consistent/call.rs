@@ -9,7 +9,7 @@ use tonic::Status;
 use utoipa::IntoParams;
 
 use crate::app::App;
-use crate::refusal::Refusal;
+use crate::exchange::refusal::Refusal;
 
 pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";
 pub(super) const TXN: &str = "/etcdserverpb.KV/Txn";

@@ -7,7 +7,7 @@ use axum::http::header::{HeaderName, IF_MATCH, IF_NONE_MATCH, IF_UNMODIFIED_SINC
 use dui_client::Code;
 use dui_kv::{Compare, CompareResult, CompareTarget, Operand};
 
-use crate::refusal::Refusal;
+use crate::exchange::refusal::Refusal;
 
 /// Converts the precondition headers of a request into transaction conditions on `key`.
 pub(super) fn conditions(headers: &HeaderMap, key: &str) -> Result<Vec<Compare>, Refusal> {

@@ -4,7 +4,7 @@ use dui_client::{Code, ConsistentEntry};
 use dui_kv::{Header, RangeRequest};
 
 use super::messages::KeyValue;
-use crate::refusal::Refusal;
+use crate::exchange::refusal::Refusal;
 use crate::shared::entry_json::value_bytes;
 
 /// The JSON size of an entry, excluding its key and its value.

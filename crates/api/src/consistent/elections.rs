@@ -15,14 +15,14 @@ use super::condition::compare;
 use super::convert::lease;
 use super::locks::LeaseQuery;
 use super::queue::{self, LookQuery, checked, key, wait_ms};
-use crate::answer::Json;
+use crate::access::auth::Principal;
 use crate::app::App;
-use crate::auth::Principal;
-use crate::body::Body;
-use crate::extract::{Query, Segment};
-use crate::in_flight::InFlight;
-use crate::openapi::{AgreedReads, AgreedWrites, Always, Octets};
-use crate::refusal::Refusal;
+use crate::exchange::answer::Json;
+use crate::exchange::body::Body;
+use crate::exchange::extract::{Query, Segment};
+use crate::exchange::in_flight::InFlight;
+use crate::exchange::openapi::{AgreedReads, AgreedWrites, Always, Octets};
+use crate::exchange::refusal::Refusal;
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]

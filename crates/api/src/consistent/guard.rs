@@ -13,7 +13,7 @@ use dui_kv::{Compare, CompareResult, CompareTarget, Operand, Operation, RequestO
 use super::condition::compare;
 use super::convert::range;
 use super::messages::{OperationDone, Outcome};
-use crate::refusal::{Refusal, short};
+use crate::exchange::refusal::{Refusal, short};
 
 /// The lock that the client must hold for its write to succeed.
 pub(super) struct Guard<'a> {

@@ -12,11 +12,11 @@ use utoipa::IntoParams;
 use super::call::{GRANT, KEEP_ALIVE, LEASES, Once, OnceHeader, REVOKE, read, write};
 use super::convert::{lease, lease_id, number, revision_in};
 use super::messages::{Done, LeaseId, LeaseTtl, Leases};
-use crate::answer::Json;
 use crate::app::App;
-use crate::extract::{Query, Segment};
-use crate::openapi::{AgreedReads, AgreedWrites, Always};
-use crate::refusal::Refusal;
+use crate::exchange::answer::Json;
+use crate::exchange::extract::{Query, Segment};
+use crate::exchange::openapi::{AgreedReads, AgreedWrites, Always};
+use crate::exchange::refusal::Refusal;
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]

@@ -26,17 +26,17 @@ use dui_node::core::EntryKey;
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
-use crate::answer::Json;
 use crate::app::App;
-use crate::body::Body;
-use crate::etag::{etag, is_known};
-use crate::extract::{Query, switch};
-use crate::in_flight::InFlight;
-use crate::listing;
-use crate::octets;
-use crate::openapi::{AgreedReads, AgreedWrites, Always, Octets};
-use crate::refusal::{Refusal, short};
-use crate::target::{MaybeTarget, Target};
+use crate::exchange::answer::Json;
+use crate::exchange::body::Body;
+use crate::exchange::etag::{etag, is_known};
+use crate::exchange::extract::{Query, switch};
+use crate::exchange::in_flight::InFlight;
+use crate::exchange::listing;
+use crate::exchange::octets;
+use crate::exchange::openapi::{AgreedReads, AgreedWrites, Always, Octets};
+use crate::exchange::refusal::{Refusal, short};
+use crate::exchange::target::{MaybeTarget, Target};
 
 pub(crate) use call::refusal;
 use call::{Once, OnceHeader, RANGE, TXN, read as ask, write};
@@ -60,7 +60,7 @@ pub(crate) struct ReadQuery {
     /// Read the state at this revision. Default: the newest state.
     #[param(value_type = Option<u64>)]
     rev: Option<String>,
-    /// [`crate::target`] reads this parameter.
+    /// [`crate::exchange::target`] reads this parameter.
     #[serde(rename = "key")]
     #[param(ignore)]
     _key: Option<String>,
@@ -85,7 +85,7 @@ pub(crate) struct WriteQuery {
     /// you set `lock`.
     #[param(value_type = Option<u64>)]
     token: Option<String>,
-    /// [`crate::target`] reads this parameter.
+    /// [`crate::exchange::target`] reads this parameter.
     #[serde(rename = "key")]
     #[param(ignore)]
     _key: Option<String>,

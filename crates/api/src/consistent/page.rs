@@ -8,9 +8,9 @@ use super::call::{RANGE, read};
 use super::convert::{entry, json_bytes, keys, number};
 use super::messages::Found;
 use crate::app::App;
-use crate::in_flight::InFlight;
-use crate::listing::{self, PAGE_BYTES};
-use crate::refusal::Refusal;
+use crate::exchange::in_flight::InFlight;
+use crate::exchange::listing::{self, PAGE_BYTES};
+use crate::exchange::refusal::Refusal;
 
 /// The maximum number of entries in one range request. The limit is low, because each entry can be
 /// as large as 1.5 MiB, and the whole response is in memory.

@@ -17,12 +17,12 @@ use utoipa::IntoParams;
 use super::call::{Once, TXN, read, write};
 use super::convert::{lease_id, number, revision_in};
 use super::messages::TxnDone;
-use crate::answer::Json;
+use crate::access::auth::Principal;
+use crate::access::permit::Permit;
 use crate::app::App;
-use crate::auth::Principal;
-use crate::in_flight::InFlight;
-use crate::permit::Permit;
-use crate::refusal::{Refusal, short};
+use crate::exchange::answer::Json;
+use crate::exchange::in_flight::InFlight;
+use crate::exchange::refusal::{Refusal, short};
 
 /// The longest wait of one request. To wait longer, a client sends another request.
 const WAIT_MAX: Duration = Duration::from_secs(60);

@@ -19,15 +19,15 @@ use super::convert::{
     entry, json_bytes, lease, number, parse_revision, range, revision, revision_in,
 };
 use super::messages::{Done, OperationDone, Outcome, TxnDone};
-use crate::answer::Json;
 use crate::app::App;
-use crate::body::Body;
-use crate::extract::Query;
-use crate::few::few;
-use crate::in_flight::InFlight;
-use crate::openapi::{AgreedWrites, Always};
-use crate::refusal::Refusal;
-use crate::target;
+use crate::exchange::answer::Json;
+use crate::exchange::body::Body;
+use crate::exchange::extract::Query;
+use crate::exchange::few::few;
+use crate::exchange::in_flight::InFlight;
+use crate::exchange::openapi::{AgreedWrites, Always};
+use crate::exchange::refusal::Refusal;
+use crate::exchange::target;
 
 /// The maximum body size of a transaction in bytes. The managers have a lower limit, but they
 /// measure the protobuf encoding. That encoding is smaller than the JSON body.

@@ -17,11 +17,11 @@ use tonic::Status;
 use tonic::body::Body;
 
 use super::call::Protocol;
+use crate::access::auth::Principal;
+use crate::access::permit::Permit;
 use crate::app::{App, StreamSlot};
-use crate::auth::Principal;
-use crate::connection::{Connection, end_of_client, end_of_server};
-use crate::in_flight::InFlight;
-use crate::permit::Permit;
+use crate::exchange::in_flight::InFlight;
+use crate::server::connection::{Connection, end_of_client, end_of_server};
 
 /// The body of an answer.
 pub(super) struct Answer {

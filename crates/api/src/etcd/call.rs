@@ -13,7 +13,7 @@ use dui_etcd::{Access, Etcd, Length, Problem};
 use serde_json::json;
 use tonic::Status;
 
-use crate::refusal::Refusal;
+use crate::exchange::refusal::Refusal;
 
 /// A request for etcd's API.
 pub(crate) struct Call {

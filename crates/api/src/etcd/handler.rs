@@ -15,14 +15,14 @@ use tokio::time::timeout;
 use super::answer::{Answer, Client, Slots};
 use super::call::{Call, Protocol};
 use super::received::Received;
+use crate::access::auth::Principal;
+use crate::access::guard::{client, peer};
+use crate::access::permission::Needs;
 use crate::app::App;
-use crate::auth::Principal;
-use crate::body;
-use crate::connection::Connection;
-use crate::guard::{client, peer};
-use crate::in_flight::InFlight;
-use crate::permission::Needs;
-use crate::refusal::Refusal;
+use crate::exchange::body;
+use crate::exchange::in_flight::InFlight;
+use crate::exchange::refusal::Refusal;
+use crate::server::connection::Connection;
 use crate::watch::too_many_watchers;
 
 /// How long a request to the JSON gateway waits for a free slot if too many requests are open.

@@ -13,9 +13,9 @@ use hyper::body::{Frame, SizeHint};
 use tonic::Status;
 
 use super::call::Protocol;
-use crate::body::INTERVAL;
-use crate::in_flight::InFlight;
-use crate::patience::Patience;
+use crate::exchange::body::INTERVAL;
+use crate::exchange::in_flight::InFlight;
+use crate::server::patience::Patience;
 
 /// The body of a request.
 pub(super) struct Received {

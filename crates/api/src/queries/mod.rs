@@ -15,16 +15,16 @@ use dui_node::{Answer, QUERY_TIME_MAX};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use crate::answer::Json;
+use crate::access::auth::Principal;
+use crate::access::permit::Permit;
 use crate::app::App;
-use crate::ask::ask;
-use crate::auth::Principal;
-use crate::body::Body;
-use crate::extract::{Query, Segment};
-use crate::in_flight::InFlight;
-use crate::openapi::{Always, Octets};
-use crate::permit::Permit;
-use crate::refusal::Refusal;
+use crate::exchange::answer::Json;
+use crate::exchange::ask::ask;
+use crate::exchange::body::Body;
+use crate::exchange::extract::{Query, Segment};
+use crate::exchange::in_flight::InFlight;
+use crate::exchange::openapi::{Always, Octets};
+use crate::exchange::refusal::Refusal;
 pub(crate) use taken::Taken;
 
 /// The default timeout for the answers to a query.

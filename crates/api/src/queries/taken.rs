@@ -16,7 +16,7 @@ use tokio::runtime;
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
-use crate::refusal::Refusal;
+use crate::exchange::refusal::Refusal;
 
 /// Each query name has a queue. The queue is removed if no program asks for a query during this
 /// time.

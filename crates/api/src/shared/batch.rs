@@ -10,16 +10,16 @@ use std::time::Duration;
 use super::entry_json::{EntryJson, json_bytes, text_bytes};
 use super::write::{Options, TTL_MAX, WriteQuery, write};
 use super::{VALUE_BYTES_MAX, outcome, owner, unknown};
-use crate::answer::Json;
+use crate::access::auth::Principal;
 use crate::app::App;
-use crate::ask::ask;
-use crate::auth::Principal;
-use crate::body::Body;
-use crate::few::few;
-use crate::in_flight::InFlight;
-use crate::openapi::{Always, WriteRefusals};
-use crate::refusal::Refusal;
-use crate::target::key;
+use crate::exchange::answer::Json;
+use crate::exchange::ask::ask;
+use crate::exchange::body::Body;
+use crate::exchange::few::few;
+use crate::exchange::in_flight::InFlight;
+use crate::exchange::openapi::{Always, WriteRefusals};
+use crate::exchange::refusal::Refusal;
+use crate::exchange::target::key;
 
 /// The largest body of a batch in bytes.
 pub(crate) const BATCH_BYTES_MAX: usize = 8 << 20;

@@ -7,7 +7,7 @@
 use dui_node::core::Entry;
 use serde::{Serialize, Serializer};
 
-use crate::convert;
+use crate::control::convert;
 
 /// An entry, and the time at which it was read.
 pub(crate) struct EntryJson<'a>(pub(crate) &'a Entry, pub(crate) u64);

@@ -12,10 +12,10 @@
 use dui_client::Code;
 use dui_node::core::EntryKey;
 
+use crate::access::auth::{Principal, Role};
 use crate::app::App;
-use crate::ask::ask;
-use crate::auth::{Principal, Role};
-use crate::refusal::Refusal;
+use crate::exchange::ask::ask;
+use crate::exchange::refusal::Refusal;
 
 /// The key prefix of the entries in which nodes publish data about themselves.
 const PREFIX: &str = "dui/";

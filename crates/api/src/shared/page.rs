@@ -9,12 +9,12 @@ use dui_client::Code;
 use serde::{Deserialize, Serialize};
 
 use super::entry_json::{EntryJson, json_bytes};
-use crate::answer::Json;
 use crate::app::App;
-use crate::ask::ask;
-use crate::in_flight::InFlight;
-use crate::listing::{self, PAGE_BYTES};
-use crate::refusal::Refusal;
+use crate::exchange::answer::Json;
+use crate::exchange::ask::ask;
+use crate::exchange::in_flight::InFlight;
+use crate::exchange::listing::{self, PAGE_BYTES};
+use crate::exchange::refusal::Refusal;
 
 /// The parameters of a request that lists entries.
 #[derive(Debug, Default)]

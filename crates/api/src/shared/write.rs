@@ -14,9 +14,9 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use crate::app::App;
-use crate::ask::ask_within;
-use crate::extract::Query;
-use crate::refusal::Refusal;
+use crate::exchange::ask::ask_within;
+use crate::exchange::extract::Query;
+use crate::exchange::refusal::Refusal;
 
 /// The default time to wait until other members have stored a write.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -45,7 +45,7 @@ pub(crate) struct WriteQuery {
     /// deleted. Only for puts.
     #[param(example = "30s")]
     ttl: Option<String>,
-    /// [`crate::target`] reads this parameter.
+    /// [`crate::exchange::target`] reads this parameter.
     #[serde(rename = "key")]
     #[param(ignore)]
     _key: Option<String>,

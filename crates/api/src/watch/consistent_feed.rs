@@ -22,7 +22,7 @@ use crate::app::App;
 use crate::consistent::convert::{entry, json_bytes, keys, number};
 use crate::consistent::messages::{KeyValue, Watched};
 use crate::consistent::refusal;
-use crate::refusal::Refusal;
+use crate::exchange::refusal::Refusal;
 
 /// A position in the history of changes. The client has received all changes before
 /// `revision`, and the first `sent` changes of `revision`.

@@ -13,8 +13,8 @@ use dui_node::LeaderStatus;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 use crate::app::App;
-use crate::ask::ask;
-use crate::convert;
+use crate::control::convert;
+use crate::exchange::ask::ask;
 
 /// How often the feed checks whether the leader has changed. Events can trigger additional checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

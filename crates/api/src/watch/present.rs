@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 use dui_node::core::Entry;
 
 use crate::app::App;
-use crate::ask::ask;
+use crate::exchange::ask::ask;
 
 /// The largest number of entries that are read at a time. These entries stay in memory until the
 /// client has received them.

@@ -13,7 +13,7 @@ use dui_managers::join::Observed;
 
 use super::replica::Replica;
 use super::seen::Seen;
-use crate::core_handle::CoreHandle;
+use crate::event_loop::core_handle::CoreHandle;
 use crate::history::{History, NodeEvent};
 
 /// Tells the replica about each new leader, until this future is dropped.

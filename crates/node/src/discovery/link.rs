@@ -25,8 +25,8 @@ use tokio::time::{Instant, Sleep, sleep};
 use super::provider::{Find, Provider};
 use super::receiver::Receiver;
 use super::state::Line;
-use crate::host_ip::{HostIp, without_zone};
-use crate::interfaces::Interface;
+use crate::host::host_ip::{HostIp, without_zone};
+use crate::host::interfaces::Interface;
 
 /// The IPv4 multicast group for beacons. It has administrative scope: routers do not forward its
 /// packets out of the site.
@@ -260,7 +260,7 @@ mod tests {
 
     use super::super::state::Board;
     use super::*;
-    use crate::udp;
+    use crate::host::udp;
 
     const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 

@@ -18,7 +18,7 @@ use std::task::{Context, Poll, Waker};
 
 use tokio::sync::watch;
 
-use crate::host_ip::HostIp;
+use crate::host::host_ip::HostIp;
 use crate::options::{self, PeerPlace};
 use link::{Kind, Link};
 use provider::Situation;
@@ -179,7 +179,7 @@ mod tests {
     }
 
     async fn beacon(discovery: &mut Discovery) -> Vec<u8> {
-        let mut buffer = crate::udp::receive_buffer();
+        let mut buffer = crate::host::udp::receive_buffer();
         let find = timeout(Duration::from_secs(5), discovery.next(&mut buffer))
             .await
             .unwrap();

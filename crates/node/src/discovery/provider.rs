@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::task::{Context, Poll};
 
-use crate::host_ip::HostIp;
+use crate::host::host_ip::HostIp;
 
 /// What a provider has found.
 #[derive(Debug, PartialEq, Eq)]

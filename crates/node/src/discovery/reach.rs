@@ -8,9 +8,9 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
-use crate::host_ip::HostIp;
-use crate::interfaces::own_addresses;
-use crate::links::links;
+use crate::host::host_ip::HostIp;
+use crate::host::interfaces::own_addresses;
+use crate::host::links::links;
 use crate::options::{Host, PeerPlace};
 
 /// Determines from a node's own address which peer addresses the node can reach.

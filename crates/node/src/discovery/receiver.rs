@@ -19,7 +19,7 @@ use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::time::{Instant, Sleep, sleep};
 
-use crate::udp;
+use crate::host::udp;
 
 /// Normally, the node wakes up for each packet. If more than this number of packets arrive within
 /// [`WAKES_SPAN`], the node reads the socket on a timer instead.

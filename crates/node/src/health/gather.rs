@@ -11,7 +11,7 @@ use super::condition::{Health, StoreUse};
 use super::facts::{Disk, Facts, Log, Replica, Seat, Shared};
 use super::judge::{DESERTED, STUCK};
 use crate::clock;
-use crate::core_handle::HandleError;
+use crate::event_loop::core_handle::HandleError;
 use crate::handle::Handle;
 use crate::options::Options;
 

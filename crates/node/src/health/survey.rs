@@ -16,10 +16,10 @@ use tokio::task::JoinSet;
 use super::condition::{Condition, Health, Kind, Severity};
 use super::gather::is_live;
 use super::judge::GRACE;
-use crate::buffer::Buffer;
 use crate::clock;
-use crate::core_handle::HandleError;
+use crate::event_loop::core_handle::HandleError;
 use crate::handle::Handle;
+use crate::limits::buffer::Buffer;
 use crate::managers::LeaderStatus;
 use crate::rpc::Service;
 

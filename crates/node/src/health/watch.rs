@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use super::condition::Kind;
 use crate::clock;
-use crate::core_handle::HandleError;
+use crate::event_loop::core_handle::HandleError;
 use crate::handle::Handle;
 
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
-use crate::host_ip::HostIp;
+use crate::host::host_ip::HostIp;
 
 /// The addresses of a node, found by [`Options::locate`](crate::Options::locate).
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Answers, Candidate, Location, Rules, View, ask, candidates, source_toward};
 use crate::error::StartError;
-use crate::interfaces::Watch;
+use crate::host::interfaces::Watch;
 
 /// How long the task waits after it has handled a notification from the kernel. All notifications
 /// that arrive in this time are then handled together.

@@ -8,8 +8,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use nix::ifaddrs::getifaddrs;
 use nix::net::if_::InterfaceFlags;
 
-use crate::host_ip::HostIp;
-use crate::links::{Link, empty_bridges, links};
+use crate::host::host_ip::HostIp;
+use crate::host::links::{Link, empty_bridges, links};
 
 /// An address to which sockets can be bound. Its interface is up.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -29,11 +29,12 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use crate::error::StartError;
-use crate::host_ip::HostIp;
+use crate::host::binding;
+use crate::host::host_ip::HostIp;
+use crate::host::place::Place;
 use crate::options::{Host, Options, Provider};
-use crate::place::Place;
 use crate::resolve::look_up;
-use crate::{binding, storage};
+use crate::storage;
 pub use addresses::Location;
 use addresses::{Answers, Rule};
 use here::{Candidate, candidates, source_toward};

@@ -9,7 +9,7 @@ use dui_core::{Key, Keyring};
 
 use super::here::Rank;
 use super::*;
-use crate::links::Link;
+use crate::host::links::Link;
 
 fn ip(text: &str) -> IpAddr {
     text.parse().unwrap()

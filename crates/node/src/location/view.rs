@@ -8,8 +8,8 @@ use dui_core::diagnosis::Network;
 
 use super::addresses::{Answers, Location};
 use super::here::{Candidate, Rank};
-use crate::host_ip::HostIp;
-use crate::place::Place;
+use crate::host::host_ip::HostIp;
+use crate::host::place::Place;
 
 /// The data from which the address of a node is selected.
 pub(super) struct View<'a> {

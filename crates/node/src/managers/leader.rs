@@ -12,7 +12,7 @@ use dui_raft::group::{Lane, Transport};
 
 use super::serving::check_move;
 use super::state::{GroupInfo, LeaderState, LeaderStatus, ManagerRequest, Views, lock};
-use crate::core_handle::HandleError;
+use crate::event_loop::core_handle::HandleError;
 use crate::handle::Handle;
 
 /// The longest time to wait for the leader's answer to an operator's request.

@@ -11,7 +11,7 @@ use dui_raft::rpc::Call;
 use tokio::sync::oneshot;
 
 use super::state::{ManagerRequest, ManagersState, Message};
-use crate::buffer::Buffer;
+use crate::limits::buffer::Buffer;
 use crate::rpc::Service;
 
 /// Answers requests for the Raft library at once, so that heartbeats never wait. Passes all other

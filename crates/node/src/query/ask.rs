@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout_at};
 use super::QUERY_TIME_MAX;
 use super::desk::{Desk, Query};
 use super::wire::{Question, Reply};
-use crate::core_handle::{CoreHandle, HandleError};
+use crate::event_loop::core_handle::{CoreHandle, HandleError};
 use crate::handle::Handle;
 
 /// The largest number of members that are queried at the same time. Each member needs a connection.

@@ -8,7 +8,7 @@ use dui_core::NodeId;
 
 use super::desk::Desk;
 use super::wire::Question;
-use crate::buffer::Buffer;
+use crate::limits::buffer::Buffer;
 use crate::rpc::Service;
 
 /// Passes queries to the programs that answer them, and all other requests to

@@ -10,7 +10,7 @@ use hickory_resolver::config::{NameServerConfig, ResolverOpts};
 use hickory_resolver::proto::rr::Name;
 use resolv_conf::{Config, ParseError, ScopedIp};
 
-use crate::interfaces::link_local_on;
+use crate::host::interfaces::link_local_on;
 
 /// The largest number of search domains that are tried. The C library tries fewer domains.
 const SEARCH_MAX: usize = 32;

@@ -17,8 +17,8 @@ use tokio::time::timeout;
 use super::connection::{Connection, Ended, lock};
 use super::silence::Standing;
 use super::{Kind, hello};
-use crate::budget::Budget;
-use crate::core_handle::CoreHandle;
+use crate::event_loop::core_handle::CoreHandle;
+use crate::limits::budget::Budget;
 use crate::streams::{Sealing, Security, Tunnel, Unsecured, connect};
 
 /// Sends requests to other nodes. Clones are cheap.

@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout_at};
 use super::assembly::{Assembly, Message};
 use super::silence::{Silence, Standing};
 use super::{IDLE_MAX, QUEUE_FRAMES_MAX, number_of, parts};
-use crate::budget::Budget;
+use crate::limits::budget::Budget;
 use crate::streams::{Sealing, StreamEvent, carry};
 
 /// A connection to one node. Clones share the same connection.

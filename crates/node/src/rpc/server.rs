@@ -12,8 +12,8 @@ use tokio::time::{timeout, timeout_at};
 use super::assembly::Assembly;
 use super::tunnels::Tunnels;
 use super::{Kind, MARK, OPEN_MAX, QUEUE_FRAMES_MAX, UNCOUNTED_BYTES, caller, parts};
-use crate::budget::{Account, Budget};
-use crate::buffer::Buffer;
+use crate::limits::budget::{Account, Budget};
+use crate::limits::buffer::Buffer;
 use crate::query::QUERY_TIME_MAX;
 use crate::streams::{Sealing, StreamEvent, Tunnel, carry};
 

@@ -18,7 +18,7 @@ use super::event::StreamEvent;
 use super::foreign::protocol_of;
 use super::frame::{Incoming, Outgoing, Step};
 use super::secure::{Sealing, Unsecured};
-use crate::host_ip::HostIp;
+use crate::host::host_ip::HostIp;
 
 /// The time limit for receiving the first frame of an accepted stream.
 const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(2);

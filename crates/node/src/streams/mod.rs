@@ -27,9 +27,9 @@ use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep_until};
 
-use crate::admission::{Admission, Bounds};
-use crate::descriptors::Descriptors;
-use crate::host_ip::{HostIp, without_zone};
+use crate::host::host_ip::{HostIp, without_zone};
+use crate::limits::admission::{Admission, Bounds};
+use crate::limits::descriptors::Descriptors;
 use crate::rpc::{RpcServer, is_hello};
 use connection::NoFrame;
 pub(crate) use connection::{carry, connect};

@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 use super::*;
-use crate::budget::Budget;
+use crate::limits::budget::Budget;
 
 const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 const OURS: StreamId = StreamId(2);
@@ -37,7 +37,7 @@ impl Side {
             Budget::new(1 << 20),
         ));
         let security = Arc::new(Security::new(cluster, keys));
-        let listener = crate::ports::bind_tcp(
+        let listener = crate::host::ports::bind_tcp(
             HERE,
             crate::Port {
                 number: 0,
@@ -78,7 +78,7 @@ fn deserted() -> SocketAddr {
         number: 0,
         asked: true,
     };
-    crate::ports::bind_tcp(HERE, port)
+    crate::host::ports::bind_tcp(HERE, port)
         .unwrap()
         .local_addr()
         .unwrap()

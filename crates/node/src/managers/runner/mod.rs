@@ -29,7 +29,7 @@ use super::loopback_lock::LoopbackLock;
 use super::state::{ManagerRequest, ManagersState, Message, lock};
 use crate::clock;
 use crate::consistent::Seen;
-use crate::core_handle::CoreHandle;
+use crate::event_loop::core_handle::CoreHandle;
 use crate::history::{EventStream, History, NodeEvent, Sequenced};
 use crate::rpc::RpcClient;
 use crate::storage::Store;

@@ -1,0 +1,94 @@
+//! Failures: counts requests with a wrong token, and connections with a wrong certificate. Each
+//! failure reason has its own counter.
+//!
+//! If an attacker tries many tokens, there are thousands of failures. All of them
+//! are counted, but only some of them are logged.
+
+use std::fmt::Display;
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
+
+use dui_client::Code;
+
+use crate::exchange::refusal::Refusal;
+use crate::log_limit::LogLimit;
+
+/// The failure code for an invalid certificate. A connection with such a certificate is
+/// closed before its first request, so this code never appears in a response.
+const BAD_CERTIFICATE: &str = "bad_certificate";
+
+/// The error codes of the authentication failures that are counted.
+const REASONS: [&str; 5] = [
+    "no_token",
+    "wrong_token",
+    "unknown_certificate",
+    BAD_CERTIFICATE,
+    "role_too_low",
+];
+
+/// Counts the authentication failures at one node, separately for each reason.
+#[derive(Debug, Default)]
+pub(crate) struct Failures([Reason; 5]);
+
+#[derive(Debug, Default)]
+struct Reason {
+    count: AtomicU64,
+    log: LogLimit<Option<IpAddr>>,
+}
+
+impl Failures {
+    /// Counts this refusal if its cause is a missing or invalid token, or an unknown certificate.
+    /// Logs only some of these failures.
+    pub(crate) fn note(&self, refusal: &Refusal, client: Option<IpAddr>) {
+        self.count(&refusal.problem().code, client, None);
+    }
+
+    /// Counts a failed login to etcd's API. A login fails if the token is wrong, or if
+    /// the user name is not the name of the token. Logs only some of these failures.
+    pub(crate) fn note_login(&self, client: Option<IpAddr>) {
+        self.count(Code::WrongToken.as_str(), client, None);
+    }
+
+    /// Counts a connection whose client certificate is not valid. Logs only some of
+    /// these failures.
+    pub(crate) fn note_certificate(&self, client: IpAddr, why: &impl Display) {
+        let (client, why) = (client.to_canonical(), why.to_string());
+        self.count(BAD_CERTIFICATE, Some(client), Some(&why));
+    }
+
+    fn count(&self, code: &str, client: Option<IpAddr>, why: Option<&str>) {
+        let mut reasons = REASONS.into_iter().zip(&self.0);
+        let Some((code, reason)) = reasons.find(|(known, _)| *known == code) else {
+            return;
+        };
+        reason.count.fetch_add(1, Ordering::Relaxed);
+        if let Some(times) = reason.log.note(Instant::now(), client) {
+            tracing::warn!(
+                target: "dui", event = "auth_failed", reason = code,
+                address = client.map(display), why, times,
+            );
+        }
+    }
+
+    /// The codes of all reasons, and how often each of them was counted.
+    pub(crate) fn counts(&self) -> Vec<(&'static str, u64)> {
+        let reasons = REASONS.into_iter().zip(&self.0);
+        reasons
+            .map(|(code, reason)| (code, reason.count.load(Ordering::Relaxed)))
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_reason_but_that_of_a_handshake_is_a_code_of_the_api() {
+        let codes: Vec<_> = Code::ALL.iter().map(|code| code.as_str()).collect();
+        for reason in REASONS {
+            assert_eq!(codes.contains(&reason), reason != BAD_CERTIFICATE);
+        }
+    }
+}

@@ -1,0 +1,637 @@
+//! Guard: decides which requests are served.
+//!
+//! If the node uses tokens, a request needs a valid token. If the node uses no tokens, the guard
+//! checks two things:
+//!
+//! - *The host of the client.* Requests from other hosts are refused by default. `--api-insecure`
+//!   allows them.
+//! - *Requests from web pages.* A page in a browser on this host can send requests to loopback. So
+//!   the guard refuses requests from another origin (header `Origin`). An attacker can also make
+//!   the page's domain resolve to the node's address (DNS rebinding). The browser then treats the
+//!   page and the node as the same origin. So the guard also refuses requests that address the node
+//!   by a host name other than `localhost`.
+//!
+//! Any host name is allowed with TLS, and for gRPC requests. With TLS, DNS rebinding fails, because
+//! the node's certificate is not valid for the domain of the page. Web pages cannot send gRPC
+//! requests at all.
+
+use std::convert::Infallible;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Instant;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::{ConnectInfo, FromRequestParts, Request};
+use axum::http::header::{AUTHORIZATION, HOST, ORIGIN};
+use axum::http::request::Parts;
+use axum::http::{Extensions, HeaderMap, Method, StatusCode, Version};
+use axum::response::{IntoResponse, Response};
+use dui_client::Code;
+use dui_node::Consumer;
+use tower_service::Service;
+
+use crate::access::auth::{Policy, Principal};
+use crate::app::App;
+use crate::etcd::{self, Call};
+use crate::exchange::in_flight::InFlight;
+use crate::exchange::refusal::Refusal;
+use crate::server::connection::Connection;
+
+/// The routes of a port, together with their *guard*. The guard checks whether each request is
+/// allowed.
+///
+/// The guard is not a layer of the router. With a layer, axum would copy the route
+/// several times for each request.
+#[derive(Clone, Debug)]
+pub(crate) struct Routes {
+    /// The node that the guard protects, or `None` if the port has no guard.
+    pub(crate) app: Option<App>,
+    pub(crate) router: Router,
+}
+
+/// The future that a handler returns.
+pub(crate) type Answering = Pin<Box<dyn Future<Output = Response> + Send>>;
+
+impl Service<Request> for Routes {
+    type Response = Response;
+    type Error = Infallible;
+    type Future = Pin<Box<dyn Future<Output = Result<Response, Infallible>> + Send>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request) -> Self::Future {
+        Box::pin(self.clone().answer(request))
+    }
+}
+
+/// A request that the guard has checked, but that has not been answered yet.
+pub(crate) struct Checked {
+    router: Router,
+    request: Request,
+    /// The guard's decision, or `None` if the port has no guard.
+    verdict: Option<Verdict>,
+}
+
+struct Verdict {
+    app: App,
+    began: Instant,
+    call: Option<Call>,
+    admitted: Result<Passed, Refusal>,
+}
+
+/// The state of a request that the guard has accepted.
+struct Passed {
+    in_flight: InFlight,
+    has_principal: bool,
+}
+
+impl Routes {
+    /// Checks a request immediately. Returns a future that produces the response.
+    pub(crate) fn answer(
+        self,
+        request: Request,
+    ) -> impl Future<Output = Result<Response, Infallible>> {
+        self.check(request).answer()
+    }
+
+    /// Decides whether a request is served.
+    pub(crate) fn check(self, mut request: Request) -> Checked {
+        let Self { app, router } = self;
+        let verdict = app.map(|app| {
+            let (began, call) = (Instant::now(), Call::of(&request));
+            let admitted = admit(&app, call.as_ref(), &mut request);
+            Verdict {
+                app,
+                began,
+                call,
+                admitted,
+            }
+        });
+        Checked {
+            router,
+            request,
+            verdict,
+        }
+    }
+}
+
+impl Checked {
+    /// Whether the guard has identified the client and accepted the request. `None` if the
+    /// port has no guard.
+    pub(crate) fn is_known(&self) -> Option<bool> {
+        let admitted = &self.verdict.as_ref()?.admitted;
+        Some(admitted.as_ref().is_ok_and(|passed| passed.has_principal))
+    }
+
+    /// Passes the request to its handler, or returns the guard's refusal. If the port
+    /// has a guard, the request is counted in the metrics in both cases.
+    pub(crate) async fn answer(self) -> Result<Response, Infallible> {
+        let Self {
+            mut router,
+            request,
+            verdict,
+        } = self;
+        let Some(Verdict {
+            app,
+            began,
+            call,
+            admitted,
+        }) = verdict
+        else {
+            return router.call(request).await;
+        };
+        let wants_body = request.method() != Method::HEAD;
+        let reads = match &call {
+            Some(call) => call.reads(),
+            None => request.method().is_safe(),
+        };
+        let response = match admitted {
+            Ok(Passed { in_flight, .. }) => {
+                let response = router.call(request).await?;
+                in_flight.answered(response, reads)
+            }
+            Err(refusal) => refusal.into_response(),
+        };
+        app.requests()
+            .note(reads, response.status(), began.elapsed());
+        let response = match call {
+            Some(call) => call.translate(response),
+            None => response,
+        };
+        // Remove the body from every response to a HEAD request. The router does this
+        // for its own responses, but not for a refusal from the guard. With HTTP/2, the
+        // server would send the body of the refusal, which is a protocol error.
+        Ok(match wants_body {
+            true => response,
+            false => response.map(|_| Body::empty()),
+        })
+    }
+}
+
+/// Identifies the client of a request, or refuses the request. This function runs
+/// before the body is read. `call` is set if the request is for etcd's API.
+fn admit(app: &App, call: Option<&Call>, request: &mut Request) -> Result<Passed, Refusal> {
+    let checked = check(&app.policy(), call, request);
+    let client = match checked {
+        Ok(client) => client,
+        Err(refusal) => {
+            app.failures().note(&refusal, peer(request));
+            // The rate limit also applies to refused requests from other hosts. Such requests
+            // are counted by IP address.
+            let stranger = peer(request).filter(|ip| !ip.is_loopback());
+            check_limits(app, stranger.map(Consumer::at).as_ref(), request)?;
+            return Err(refusal);
+        }
+    };
+    let consumer = consumer(client.as_ref(), request);
+    check_limits(app, consumer.as_ref(), request)?;
+    let connection = request.extensions().get::<Connection>();
+    let has_principal = client.is_some();
+    let in_flight = match has_principal {
+        true => InFlight::new(app.handle().budget(), consumer, connection)?,
+        // Unauthenticated requests have a separate memory budget. Pass `None` for `connection`,
+        // because the HTTP/2 code already limits how many of these requests are open on a
+        // connection.
+        false => InFlight::new(app.tokenless(), consumer, None)?,
+    };
+    let extensions = request.extensions_mut();
+    if let Some(client) = client {
+        extensions.insert(client);
+    }
+    extensions.insert(in_flight.clone());
+    Ok(Passed {
+        in_flight,
+        has_principal,
+    })
+}
+
+/// Returns the key under which per-client limits count this request. For an authenticated client,
+/// the key is its name. For other clients, the key is the IP address. Returns `None` if the client
+/// is on this host and needs no token. No per-client limits apply to such a client.
+fn consumer(client: Option<&Principal>, request: &Request) -> Option<Consumer> {
+    match client {
+        Some(Principal::Token(token)) => Some(Consumer::Named(token.shared_name().clone())),
+        Some(Principal::Anyone) | None => {
+            let ip = peer(request).filter(|ip| !ip.is_loopback());
+            ip.map(Consumer::at)
+        }
+    }
+}
+
+/// Returns a refusal if the client has too many connections, or sends too many
+/// requests.
+fn check_limits(app: &App, client: Option<&Consumer>, request: &Request) -> Result<(), Refusal> {
+    let Some(client) = client else {
+        return Ok(());
+    };
+    if let (Consumer::Named(name), Some(connection)) =
+        (client, request.extensions().get::<Connection>())
+        && !connection.place.belongs_to(name)
+    {
+        let detail = format!(
+            "'{name}' has reached the connection limit for one client, and all of these connections are busy: close some, or use another node"
+        );
+        return Err(Refusal::new(Code::Overloaded, detail));
+    }
+    match app.rates() {
+        Some(rates) if !rates.admit(client, Instant::now()) => Err(Refusal::new(
+            Code::TooManyRequests,
+            "this client sends more requests per second than the node allows (--requests-per-second): send fewer, or combine many operations in one request (POST /v1/batch)",
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// The client of this request, as identified by the access check.
+pub(crate) fn client(extensions: &Extensions) -> Result<&Principal, Refusal> {
+    let detail = "the router of this request has no guard";
+    let client = extensions.get();
+    client.ok_or_else(|| Refusal::new(Code::Internal, detail))
+}
+
+/// Lets a handler take the client as an argument.
+impl<S: Send + Sync> FromRequestParts<S> for Principal {
+    type Rejection = Refusal;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Refusal> {
+        client(&parts.extensions).cloned()
+    }
+}
+
+/// Checks a request for `/metrics`. Web pages in a browser on this host must not read the metrics.
+/// Clients on other hosts are allowed to use any host name for the node, because monitoring systems
+/// use host names. With `--metrics-token`, every client also needs a token.
+pub(crate) fn check_metrics(app: &App, request: &Request) -> Result<(), Refusal> {
+    check_rebinding(request)?;
+    if app.settings().metrics_token {
+        // The health port serves clients on every host. So pass `true` for `is_local`, to accept
+        // any client host.
+        let client = app
+            .policy()
+            .authenticate(true, None, bearer(request.headers()));
+        client.inspect_err(|refusal| app.failures().note(refusal, peer(request)))?;
+    }
+    Ok(())
+}
+
+fn check_rebinding(request: &Request) -> Result<(), Refusal> {
+    if !is_local(request) {
+        return Ok(());
+    }
+    // With DNS rebinding, the `Host` header contains the attacker's domain, which has a dot. So
+    // allow the request only if the header is missing, or if it contains an IP address or a name
+    // without a dot.
+    let host = request.headers().get(HOST).map(|host| host.to_str());
+    match host {
+        Some(Ok(host)) if is_address(host) || !host.contains('.') => {
+            check_origin(request.headers(), "http://", host)
+        }
+        Some(_) => Err(forbidden_host()),
+        None => check_origin(request.headers(), "http://", ""),
+    }
+}
+
+/// Returns the IP address of the client, or `None` if the server has not provided one.
+/// Our own server provides the address in `Connection`, and axum's server provides it
+/// in `ConnectInfo`.
+pub(crate) fn peer(request: &Request) -> Option<IpAddr> {
+    let extensions = request.extensions();
+    let peer = match extensions.get::<Connection>() {
+        Some(connection) => connection.peer,
+        None => extensions.get::<ConnectInfo<SocketAddr>>()?.0,
+    };
+    Some(peer.ip().to_canonical())
+}
+
+/// Whether the client is on this host. Returns `false` if the client's address is unknown.
+fn is_local(request: &Request) -> bool {
+    peer(request).is_some_and(|ip| ip.is_loopback())
+}
+
+/// Identifies the client of a request, and checks whether the request is allowed. Returns
+/// `Ok(None)` if an unauthenticated client calls a method that is open to everyone. `call` is set
+/// if the request is for etcd's API.
+fn check(
+    policy: &Policy,
+    call: Option<&Call>,
+    request: &Request,
+) -> Result<Option<Principal>, Refusal> {
+    let headers = request.headers();
+    let connection = request.extensions().get::<Connection>();
+    let encrypted = connection.is_some_and(|connection| connection.encrypted);
+    let certificate = connection.and_then(|connection| connection.certificate.as_deref());
+    let token = bearer(headers).or_else(|| etcd::token(headers).filter(|_| call.is_some()));
+    let client = match policy.authenticate(is_local(request), certificate, token) {
+        Ok(client) => Some(client),
+        Err(refusal) if refusal.status() == StatusCode::UNAUTHORIZED => {
+            call.filter(|call| call.is_open()).ok_or(refusal)?;
+            None
+        }
+        Err(refusal) => return Err(refusal),
+    };
+    if call.is_some_and(Call::is_grpc) {
+        return Ok(client);
+    }
+    let host = match &client {
+        Some(Principal::Anyone) if !encrypted => check_host(request)?,
+        // The host name is checked only to block a web page that uses DNS rebinding. This attack
+        // fails if the node requires tokens or uses TLS. So in these cases any host name is
+        // allowed, such as the name of a service.
+        _ => host(request).unwrap_or_default(),
+    };
+    let scheme = if encrypted { "https://" } else { "http://" };
+    check_origin(headers, scheme, host)?;
+    Ok(client)
+}
+
+/// The token in the header `Authorization: Bearer TOKEN`.
+fn bearer(headers: &HeaderMap) -> Option<&str> {
+    let mut all = headers.get_all(AUTHORIZATION).iter();
+    let (scheme, token) = all.next()?.to_str().ok()?.split_once(' ')?;
+    let is_bearer = scheme.eq_ignore_ascii_case("bearer") && all.next().is_none();
+    is_bearer.then(|| token.trim())
+}
+
+/// The host in the `Host` header. With HTTP/2, it can also come from the URI.
+fn host(request: &Request) -> Option<&str> {
+    match request.headers().get(HOST) {
+        Some(host) => host.to_str().ok(),
+        None if request.version() == Version::HTTP_2 => Some(request.uri().authority()?.as_str()),
+        None => None,
+    }
+}
+
+/// Returns the [`host`] of the request, if the host is an IP address or `localhost`. Otherwise
+/// returns a refusal.
+fn check_host(request: &Request) -> Result<&str, Refusal> {
+    let has_one = request.headers().get_all(HOST).iter().nth(1).is_none();
+    let of_target = request.uri().authority();
+    match host(request) {
+        Some(host)
+            if has_one
+                && is_address(host)
+                && of_target.is_none_or(|target| is_address(target.as_str())) =>
+        {
+            Ok(host)
+        }
+        _ => Err(forbidden_host()),
+    }
+}
+
+fn forbidden_host() -> Refusal {
+    Refusal::new(
+        Code::ForbiddenHost,
+        "the Host header must be an IP address or localhost, so that no web page can control this node through its own domain name: address the node by IP, for example http://127.0.0.1:7777",
+    )
+}
+
+/// Whether the text is `IP`, `IP:PORT`, `[IPv6]`, `[IPv6]:PORT`, `localhost` or
+/// `localhost:PORT`.
+fn is_address(host: &str) -> bool {
+    let bare = match host.rsplit_once(':') {
+        Some((bare, port)) if !host.ends_with(']') => {
+            if port.parse::<u16>().is_err() {
+                return false;
+            }
+            bare
+        }
+        _ => host,
+    };
+    match bare
+        .strip_prefix('[')
+        .and_then(|rest| rest.strip_suffix(']'))
+    {
+        Some(v6) => v6.parse::<Ipv6Addr>().is_ok(),
+        None => {
+            bare.eq_ignore_ascii_case("localhost")
+                || matches!(bare.parse::<IpAddr>(), Ok(IpAddr::V4(_)))
+        }
+    }
+}
+
+/// Refuses a cross-origin request from a web page. A browser sends the address of the page's server
+/// in the `Origin` header.
+fn check_origin(headers: &HeaderMap, scheme: &str, host: &str) -> Result<(), Refusal> {
+    for origin in headers.get_all(ORIGIN) {
+        let page = origin
+            .to_str()
+            .ok()
+            .and_then(|text| text.strip_prefix(scheme));
+        if page.is_none_or(|page| !page.eq_ignore_ascii_case(host)) {
+            return Err(Refusal::new(
+                Code::ForbiddenOrigin,
+                "a web page of another origin must not control this node: call the API from a program, or from a page that the node serves",
+            ));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::access::auth::{Role, Token, Tokens};
+
+    const LOCAL: &str = "127.0.0.1:50000";
+
+    /// Checks a request for a node without tokens. Returns the error code if the
+    /// request is refused.
+    fn verdict(open: bool, peer: &str, headers: &[(&str, &str)]) -> Option<String> {
+        let policy = if open {
+            Policy::Everybody
+        } else {
+            Policy::OwnHost
+        };
+        verdict_of(&policy, peer, headers)
+    }
+
+    fn verdict_of(policy: &Policy, peer: &str, headers: &[(&str, &str)]) -> Option<String> {
+        let mut request = Request::get("/v1/self");
+        for (name, value) in headers {
+            request = request.header(*name, *value);
+        }
+        let mut request = request.body(Body::empty()).unwrap();
+        let peer: SocketAddr = peer.parse().unwrap();
+        request.extensions_mut().insert(ConnectInfo(peer));
+        let refused = check(policy, Call::of(&request).as_ref(), &request).err();
+        refused.map(|refusal| refusal.problem().code.clone())
+    }
+
+    #[test]
+    fn an_address_or_localhost_passes_in_every_spelling() {
+        for host in [
+            "127.0.0.1",
+            "127.0.0.1:7777",
+            "10.0.0.7:7777",
+            "[::1]",
+            "[::1]:7777",
+            "localhost",
+            "LocalHost:7777",
+        ] {
+            assert_eq!(verdict(false, LOCAL, &[("host", host)]), None, "{host}");
+        }
+    }
+
+    #[test]
+    fn a_name_that_somebody_else_may_control_does_not() {
+        for host in [
+            "evil.example",
+            "evil.example:7777",
+            "127.0.0.1.evil.example",
+            "localhost.evil.example:7777",
+            "evil.example@127.0.0.1",
+            "::1",
+            "[::1",
+            "[127.0.0.1]",
+            "127.0.0.1:port",
+            "127.0.0.1:99999",
+            "",
+        ] {
+            let code = verdict(false, LOCAL, &[("host", host)]);
+            assert_eq!(code.as_deref(), Some("forbidden_host"), "{host}");
+        }
+        assert_eq!(
+            verdict(false, LOCAL, &[]).as_deref(),
+            Some("forbidden_host")
+        );
+        let twice = [("host", "127.0.0.1"), ("host", "evil.example")];
+        assert_eq!(
+            verdict(false, LOCAL, &twice).as_deref(),
+            Some("forbidden_host")
+        );
+    }
+
+    #[test]
+    fn a_page_of_the_node_may_call_it_and_no_other_page() {
+        let with = |origin| {
+            let headers = [("host", "127.0.0.1:7777"), ("origin", origin)];
+            verdict(false, LOCAL, &headers)
+        };
+        assert_eq!(with("http://127.0.0.1:7777"), None);
+        for foreign in [
+            "http://evil.example",
+            "https://127.0.0.1:7777",
+            "http://127.0.0.1:3000",
+            "http://localhost:7777",
+            "null",
+        ] {
+            assert_eq!(
+                with(foreign).as_deref(),
+                Some("forbidden_origin"),
+                "{foreign}"
+            );
+        }
+    }
+
+    #[test]
+    fn another_host_is_served_only_by_an_open_node() {
+        let host = [("host", "10.0.0.7:7777")];
+        let remote = verdict(false, "10.0.0.9:50000", &host);
+        assert_eq!(remote.as_deref(), Some("remote_forbidden"));
+        assert_eq!(verdict(true, "10.0.0.9:50000", &host), None);
+        assert_eq!(verdict(false, "[::1]:50000", &host), None);
+        assert_eq!(verdict(false, "[::ffff:127.0.0.1]:50000", &host), None);
+    }
+
+    #[test]
+    fn metrics_are_for_monitoring_by_any_name_and_for_no_page_on_this_host() {
+        let verdict = |peer: &str, host: Option<&str>, origin: Option<&str>| {
+            let mut request = Request::get("/metrics");
+            for (name, value) in [("host", host), ("origin", origin)] {
+                if let Some(value) = value {
+                    request = request.header(name, value);
+                }
+            }
+            let mut request = request.body(Body::empty()).unwrap();
+            let peer: SocketAddr = peer.parse().unwrap();
+            request.extensions_mut().insert(ConnectInfo(peer));
+            check_rebinding(&request).is_ok()
+        };
+        let page = Some("http://evil.example");
+        for host in ["127.0.0.1:8888", "[::1]:8888", "localhost:8888", "dui"] {
+            assert!(verdict(LOCAL, Some(host), None), "{host}");
+            assert!(!verdict(LOCAL, Some(host), page), "{host}");
+        }
+        assert!(verdict(LOCAL, None, None) && !verdict(LOCAL, None, page));
+        assert!(!verdict(LOCAL, Some("evil.example:8888"), None));
+        assert!(verdict(
+            "10.0.0.9:50000",
+            Some("dui.default.svc:8888"),
+            None
+        ));
+    }
+
+    #[test]
+    fn an_open_node_is_still_not_driven_by_web_pages() {
+        let named = verdict(true, "10.0.0.9:50000", &[("host", "evil.example")]);
+        assert_eq!(named.as_deref(), Some("forbidden_host"));
+    }
+
+    #[test]
+    fn grpc_has_any_name_for_the_node_but_only_where_no_browser_speaks_it() {
+        let verdict = |version, content_type: &str| {
+            let request = Request::post("http://evil.example/etcdserverpb.KV/Put");
+            let request = request.header("content-type", content_type);
+            let mut request = request.version(version).body(Body::empty()).unwrap();
+            let peer: SocketAddr = LOCAL.parse().unwrap();
+            request.extensions_mut().insert(ConnectInfo(peer));
+            let call = Call::of(&request);
+            check(&Policy::OwnHost, call.as_ref(), &request).is_ok()
+        };
+        for content_type in ["application/grpc", "application/grpc+proto"] {
+            assert!(verdict(Version::HTTP_2, content_type), "{content_type}");
+            assert!(!verdict(Version::HTTP_11, content_type), "{content_type}");
+        }
+        for content_type in ["application/grpc-web", "application/json", ""] {
+            assert!(!verdict(Version::HTTP_2, content_type), "{content_type}");
+        }
+    }
+
+    #[test]
+    fn a_request_of_http_2_names_its_host_in_the_target() {
+        let verdict = |target: &str| {
+            let request = Request::get(target).version(Version::HTTP_2);
+            let mut request = request.body(Body::empty()).unwrap();
+            let peer: SocketAddr = LOCAL.parse().unwrap();
+            request.extensions_mut().insert(ConnectInfo(peer));
+            check(&Policy::OwnHost, None, &request).is_ok()
+        };
+        assert!(verdict("http://127.0.0.1:7777/v1/self"));
+        assert!(!verdict("http://evil.example/v1/self"));
+    }
+
+    #[test]
+    fn a_token_opens_the_node_by_any_name_and_from_any_host() {
+        let line = Token::new(Role::Read, "ann", "abc").unwrap().to_string();
+        let policy = Policy::Tokens(Arc::new(Tokens::parse(&line).unwrap()));
+        for (authorization, code) in [
+            ("Bearer abc", None),
+            ("bearer  abc", None),
+            ("Bearer abcd", Some("wrong_token")),
+            ("Bearer ", Some("wrong_token")),
+            ("Basic abc", Some("no_token")),
+            ("abc", Some("no_token")),
+        ] {
+            for peer in [LOCAL, "10.0.0.9:50000"] {
+                for host in ["127.0.0.1:7777", "dui.default.svc:7777"] {
+                    let headers = [("host", host), ("authorization", authorization)];
+                    let verdict = verdict_of(&policy, peer, &headers);
+                    assert_eq!(verdict.as_deref(), code, "{authorization} {peer} {host}");
+                }
+            }
+        }
+        let valid = ("authorization", "Bearer abc");
+        let twice = verdict_of(&policy, LOCAL, &[valid, valid]);
+        assert_eq!(twice.as_deref(), Some("no_token"));
+        let page = [valid, ("host", "dui"), ("origin", "http://evil.example")];
+        let page = verdict_of(&policy, LOCAL, &page);
+        assert_eq!(page.as_deref(), Some("forbidden_origin"));
+    }
+}

@@ -1,0 +1,8 @@
+//! Access: decides which clients are served, and what they may do.
+
+pub(crate) mod audit;
+pub(crate) mod auth;
+pub(crate) mod guard;
+pub(crate) mod permission;
+pub(crate) mod permit;
+pub(crate) mod rates;

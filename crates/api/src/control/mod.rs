@@ -1,0 +1,15 @@
+//! Control: the routes that show and operate the node and its cluster.
+
+pub(crate) mod cluster;
+pub(crate) mod convert;
+pub(crate) mod doctor;
+pub(crate) mod events;
+pub(crate) mod health;
+pub(crate) mod keys;
+pub(crate) mod leader;
+pub(crate) mod managers;
+pub(crate) mod members;
+pub(crate) mod recover;
+pub(crate) mod resolve;
+pub(crate) mod status;
+pub(crate) mod views;

@@ -1,0 +1,8 @@
+//! Limits: shares out connections, open files, memory and time.
+
+pub(crate) mod admission;
+pub(crate) mod budget;
+pub(crate) mod buffer;
+pub(crate) mod descriptors;
+pub(crate) mod pace;
+pub(crate) mod shares;

@@ -1,0 +1,175 @@
+//! Own keys: replaces the cluster keys of a running node, and publishes their
+//! fingerprints.
+//!
+//! If each member has a single key, all members that can communicate must have the same key. So no
+//! fingerprints are needed in that case. As soon as one node has several keys or gets a new key,
+//! every node publishes the fingerprints of its keys.
+//!
+//! Each node writes its fingerprints to its [own entry](crate::own::own_entry) `dui/keys/ID`, as a JSON
+//! object such as `{"keys":["41aa07c2","9f2c11d0"]}`. The first key is used for encryption. The
+//! fingerprints show whether the next step of a key rotation is safe: see [`dui_core::rotation`].
+//! The keys themselves are never sent.
+
+use std::time::Duration;
+
+use dui_core::keyring::KEYS_MAX;
+use dui_core::rotation::{MemberKeys, have_contact};
+use dui_core::{KeyError, KeyFingerprint, Keyring, Member, MemberState, NodeId};
+use serde::{Deserialize, Serialize};
+use tokio::time::sleep;
+
+use crate::event_loop::core_handle::HandleError;
+use crate::handle::Handle;
+use crate::own::own_entry::{Kind, OwnEntry};
+
+const KEYS: Kind = Kind {
+    prefix: "dui/keys/",
+    not_stored: "keys_not_told",
+    remedy: "\"dui keys\" shows no keys of this node until its shared entries can be written; it keeps trying",
+};
+
+/// How often this node checks whether another node has published key fingerprints. If this node
+/// finds such fingerprints, it publishes the fingerprints of its own keys too.
+const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+
+/// The JSON value of the shared entry in which a node publishes the fingerprints of its keys.
+#[derive(Serialize, Deserialize)]
+struct Told {
+    keys: Vec<String>,
+}
+
+impl Handle {
+    /// Whether the node uses exactly these cluster keys, in this order.
+    pub fn has_keys(&self, keys: &Keyring) -> bool {
+        self.security.keys() == *keys
+    }
+
+    /// Replaces the cluster keys. The first key encrypts, and all keys decrypt. If a key is
+    /// removed, the streams that were opened with it are closed. Returns the live members that can
+    /// no longer communicate with this node after the change. Members with unknown keys are left
+    /// out of the result. Two nodes can communicate only if each node has the key with which the
+    /// other node encrypts.
+    ///
+    /// # Errors
+    /// [`HandleError::Keys`] if the change would turn encryption on or off. In that case, the keys
+    /// stay unchanged. [`HandleError::Stopped`].
+    pub async fn replace_keys(&self, keys: Keyring) -> Result<Vec<Member>, HandleError> {
+        let live =
+            |member: &Member| matches!(member.state, MemberState::Alive | MemberState::Suspect);
+        let me = self.this().await?.member.id;
+        let mut others = self.members().await?;
+        others.retain(|member| live(member) && member.id != me);
+        let ids: Vec<NodeId> = others.iter().map(|member| member.id).collect();
+        let told = self.member_keys(&ids).await?;
+        let ours = keys.fingerprints();
+        let security = self.security.clone();
+        let replaced = self.core.ask(move |peer, now| {
+            peer.replace_keys(now, keys.clone())?;
+            security.replace_keys(keys);
+            Ok::<_, KeyError>(())
+        });
+        replaced.await??;
+        if let Some(rpc) = &self.rpc {
+            rpc.reconnect();
+        }
+        let lost = others.into_iter().zip(told).filter(|(_, told)| {
+            let theirs = told.keys.as_ref();
+            theirs.is_some_and(|theirs| !have_contact(&ours, theirs))
+        });
+        Ok(lost.map(|(member, _)| member).collect())
+    }
+
+    /// The fingerprints of these members' keys, in the order of `ids`. The fingerprints of a member
+    /// are unknown if it has just started, or runs an older version.
+    ///
+    /// # Errors
+    /// [`HandleError::Stopped`].
+    pub async fn member_keys(&self, ids: &[NodeId]) -> Result<Vec<MemberKeys>, HandleError> {
+        let ours = self.security.keys().fingerprints();
+        let me = self.this().await?.member.id;
+        // In two cases, this node can conclude that all members have the same keys. (1) This node
+        // has no key, so it can communicate only with other nodes without a key. (2) This node has
+        // one key, and no member has published the fingerprints of its keys.
+        let all_alike = ours.is_empty() || ours.len() == 1 && !self.keys_are_told().await?;
+        let entries = self.entries(ids.iter().map(|id| KEYS.key_of(*id)).collect());
+        let told = ids.iter().zip(entries.await?).map(|(id, entry)| {
+            let keys = if *id == me || all_alike {
+                Some(ours.clone())
+            } else {
+                entry.and_then(|it| parse(it.entry.value()))
+            };
+            MemberKeys { id: *id, keys }
+        });
+        Ok(told.collect())
+    }
+
+    /// Whether any member has published the fingerprints of its keys.
+    async fn keys_are_told(&self) -> Result<bool, HandleError> {
+        let page = self.page(KEYS.prefix.into(), None, 1).await?;
+        Ok(!page.entries.is_empty())
+    }
+}
+
+/// Publishes the fingerprints of this node's cluster keys when they are needed, and keeps them up
+/// to date. Runs until the node stops.
+pub(crate) async fn keep(handle: Handle) {
+    tokio::select! {
+        () = handle.core.stopped() => {}
+        _ = tend(&handle) => {}
+    }
+}
+
+async fn tend(handle: &Handle) -> Result<(), HandleError> {
+    let entry = OwnEntry::of(handle, &KEYS).await?;
+    let mut keys = handle.security.follow_keys();
+    let mut have_changed = false;
+    loop {
+        let ours = keys.borrow_and_update().fingerprints();
+        if have_changed || ours.len() > 1 || handle.keys_are_told().await? {
+            let value = format(&ours);
+            let present = entry.read().await?;
+            if present.is_none_or(|present| present.is_due() || present.value != value) {
+                entry.put(value).await?;
+            }
+        }
+        tokio::select! {
+            () = sleep(ANSWER_WITHIN) => {}
+            // The channel cannot be closed here, because the handle owns its sender.
+            _ = keys.changed() => have_changed = true,
+        }
+    }
+}
+
+fn format(keys: &[KeyFingerprint]) -> Vec<u8> {
+    let keys = keys.iter().map(ToString::to_string).collect();
+    serde_json::to_vec(&Told { keys }).expect("texts are JSON")
+}
+
+/// Reads the key fingerprints from the value of a shared entry. Returns `None` if the value is
+/// invalid. That can happen, because any client can write such an entry.
+fn parse(value: &[u8]) -> Option<Vec<KeyFingerprint>> {
+    let told: Told = serde_json::from_slice(value).ok()?;
+    if !(1..=KEYS_MAX).contains(&told.keys.len()) {
+        return None;
+    }
+    let keys = told.keys.iter().map(|text| KeyFingerprint::parse(text));
+    keys.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fingerprints_read_back_as_written_and_junk_tells_nothing() {
+        let keys = [KeyFingerprint([1, 2, 3, 4]), KeyFingerprint([0xff; 4])];
+        assert_eq!(format(&keys), br#"{"keys":["01020304","ffffffff"]}"#);
+        assert_eq!(parse(&format(&keys)), Some(keys.to_vec()));
+        let newer = br#"{"keys":["01020304"],"mood":"good"}"#;
+        assert_eq!(parse(newer), Some(keys[..1].to_vec()));
+        let many = format(&[keys[0]; KEYS_MAX + 1]);
+        for junk in [&b"[]"[..], br#"{"keys":[]}"#, br#"{"keys":["key"]}"#, &many] {
+            assert_eq!(parse(junk), None, "{}", String::from_utf8_lossy(junk));
+        }
+    }
+}
