@@ -16,6 +16,7 @@ mod keys;
 mod leases;
 mod length;
 mod nesting;
+mod query;
 mod record;
 mod request;
 mod response;
@@ -30,6 +31,7 @@ pub use clock::Clock;
 pub use error::Error;
 pub use keys::Keys;
 pub use nesting::NESTING_MAX;
+pub use query::{Answer, Pieces, Query};
 pub use record::{KeyValue, Record};
 pub use request::{
     AlarmAction, AlarmMember, AlarmRequest, AlarmType, BadRequestId, Change, Command,

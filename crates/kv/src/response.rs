@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use prost::Message;
-use prost::encoding::encode_varint;
+use prost::encoding::{encode_varint, encoded_len_varint};
 
 use crate::record::{KeyValue, Record};
 use crate::request::AlarmMember;
@@ -122,18 +122,74 @@ impl Response {
     /// Encodes etcd's response message. The kind of the message depends on the
     /// body. A range, for example, becomes a `RangeResponse`.
     pub fn encode(&self, header: &Header) -> Vec<u8> {
-        let mut out = Vec::new();
-        let header = Header {
+        let mut out = Vec::with_capacity(self.length(header));
+        self.encode_to(header, &mut out);
+        out
+    }
+
+    /// The size of the encoded message.
+    pub(crate) fn length(&self, header: &Header) -> usize {
+        field_length(self.header(header).encoded_len()) + self.body.length()
+    }
+
+    pub(crate) fn encode_to(&self, header: &Header, out: &mut Vec<u8>) {
+        self.encode_header(header, out);
+        self.body.encode(out);
+    }
+
+    pub(crate) fn encode_header(&self, header: &Header, out: &mut Vec<u8>) {
+        prost::encoding::message::encode(1, &self.header(header), out);
+    }
+
+    fn header(&self, header: &Header) -> Header {
+        Header {
             revision: self.revision,
             ..*header
-        };
-        bytes_field(1, &header.encode_to_vec(), &mut out);
-        self.body.encode(&mut out);
-        out
+        }
     }
 }
 
 impl Body {
+    /// The number of records in the lists of this response.
+    pub(crate) fn records(&self) -> usize {
+        match self {
+            Body::Range(range) => range.kvs.len(),
+            Body::Delete { prev_kvs, .. } => prev_kvs.len(),
+            Body::Txn { responses, .. } => responses.iter().map(|it| it.body.records()).sum(),
+            _ => 0,
+        }
+    }
+
+    /// The number of bytes that [`Self::encode`] writes.
+    fn length(&self) -> usize {
+        let number = |number: u64| usize::from(number != 0) * (1 + encoded_len_varint(number));
+        let records = |records: &[Record], keys_only| -> usize {
+            records.iter().map(|it| record_length(it, keys_only)).sum()
+        };
+        match self {
+            Body::Done | Body::Leases(_) => 0,
+            Body::Repeated(bytes) => bytes.len(),
+            Body::Put { prev_kv } => records(prev_kv.as_slice(), false),
+            Body::Range(range) => {
+                let numbers = number(range.more.into()) + number(range.count as u64);
+                records(&range.kvs, range.keys_only) + numbers
+            }
+            Body::Delete { deleted, prev_kvs } => {
+                number(*deleted as u64) + records(prev_kvs, false)
+            }
+            Body::Txn {
+                succeeded,
+                responses,
+            } => {
+                let lengths = responses.iter().map(|it| it.length(&Header::default()));
+                let operations = lengths.map(|length| field_length(field_length(length)));
+                number((*succeeded).into()) + operations.sum::<usize>()
+            }
+            Body::Lease(lease) => number(lease.id as u64) + number(lease.ttl as u64),
+            Body::Alarms(alarms) => alarms.iter().map(|it| field_length(it.encoded_len())).sum(),
+        }
+    }
+
     /// Encodes the response message without its header.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         match self {
@@ -141,12 +197,8 @@ impl Body {
             Body::Repeated(bytes) => out.extend_from_slice(bytes),
             Body::Put { prev_kv } => records_field(2, prev_kv.as_slice(), out),
             Body::Range(range) => {
-                if range.keys_only {
-                    for record in &range.kvs {
-                        bytes_field(2, &without_value(record), out);
-                    }
-                } else {
-                    records_field(2, &range.kvs, out);
+                for record in &range.kvs {
+                    record_field(2, record, range.keys_only, out);
                 }
                 number_field(3, u64::from(range.more), out);
                 number_field(4, range.count as u64, out);
@@ -161,10 +213,10 @@ impl Body {
             } => {
                 number_field(2, u64::from(*succeeded), out);
                 for response in responses {
-                    let mut operation = Vec::new();
-                    let bytes = response.encode(&Header::default());
-                    bytes_field(response.body.operation(), &bytes, &mut operation);
-                    bytes_field(3, &operation, out);
+                    let length = response.length(&Header::default());
+                    open_field(3, field_length(length), out);
+                    open_field(response.body.operation(), length, out);
+                    response.encode_to(&Header::default(), out);
                 }
             }
             Body::Lease(lease) => {
@@ -181,7 +233,7 @@ impl Body {
 
     /// The number of the field that holds this kind of response in the Protobuf message
     /// `ResponseOp`.
-    fn operation(&self) -> u8 {
+    pub(crate) fn operation(&self) -> u8 {
         match self {
             Body::Range(_) => 1,
             Body::Put { .. } => 2,
@@ -191,23 +243,32 @@ impl Body {
     }
 }
 
-fn without_value(record: &Record) -> Vec<u8> {
+/// The size of the message of a record, with or without its value.
+fn message_length(record: &Record, keys_only: bool) -> usize {
+    match keys_only.then(|| record.fields().value.len()) {
+        Some(value @ 1..) => record.message().len() - field_length(value),
+        _ => record.message().len(),
+    }
+}
+
+/// The number of bytes that [`record_field`] writes.
+pub(crate) fn record_length(record: &Record, keys_only: bool) -> usize {
+    field_length(message_length(record, keys_only))
+}
+
+pub(crate) fn record_field(field: u8, record: &Record, keys_only: bool, out: &mut Vec<u8>) {
+    if !keys_only {
+        return bytes_field(field, record.message(), out);
+    }
     let key = KeyValue {
         value: &[],
         ..record.fields()
     };
-    let mut out = Vec::new();
-    key.encode(&mut out);
-    out
+    open_field(field, message_length(record, true), out);
+    key.encode(out);
 }
 
 fn records_field(field: u8, records: &[Record], out: &mut Vec<u8>) {
-    out.reserve(
-        records
-            .iter()
-            .map(|record| record.message().len() + 6)
-            .sum(),
-    );
     for record in records {
         bytes_field(field, record.message(), out);
     }
@@ -215,9 +276,19 @@ fn records_field(field: u8, records: &[Record], out: &mut Vec<u8>) {
 
 /// Encodes a field that contains bytes or a message. The field number must be below 16.
 pub(crate) fn bytes_field(field: u8, bytes: &[u8], out: &mut Vec<u8>) {
-    out.push(field << 3 | 2);
-    encode_varint(bytes.len() as u64, out);
+    open_field(field, bytes.len(), out);
     out.extend_from_slice(bytes);
+}
+
+/// Encodes what comes before the `length` bytes of a [`bytes_field`].
+pub(crate) fn open_field(field: u8, length: usize, out: &mut Vec<u8>) {
+    out.push(field << 3 | 2);
+    encode_varint(length as u64, out);
+}
+
+/// The size of a [`bytes_field`] that contains `length` bytes.
+pub(crate) fn field_length(length: usize) -> usize {
+    1 + encoded_len_varint(length as u64) + length
 }
 
 /// Encodes a field that contains a number. Writes nothing if `number` is 0. The Protobuf field

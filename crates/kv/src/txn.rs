@@ -127,7 +127,7 @@ fn respond(versions: &Versions, body: Body) -> Response {
     Response { revision, body }
 }
 
-fn branch(txn: &TxnRequest, succeeded: bool) -> &[RequestOp] {
+pub(crate) fn branch(txn: &TxnRequest, succeeded: bool) -> &[RequestOp] {
     match succeeded {
         true => &txn.success,
         false => &txn.failure,
@@ -191,7 +191,7 @@ fn execute<Results: Iterator<Item = bool>>(
 }
 
 /// Whether a condition holds for every key in its range.
-fn holds(versions: &Versions, compare: &Compare) -> bool {
+pub(crate) fn holds(versions: &Versions, compare: &Compare) -> bool {
     let keys = Keys::new(&compare.key, &compare.range_end);
     let mut records = versions.read(keys, versions.revision()).peekable();
     if records.peek().is_none() {

@@ -15,6 +15,7 @@ use crate::answers::Answers;
 use crate::error::Error;
 use crate::keys::Keys;
 use crate::leases::Leases;
+use crate::query::{Answer, Query};
 use crate::record::Record;
 use crate::request::{
     AlarmMember, Change, Command, LeaseIds, Once, PutRequest, RangeRequest, Settings, TxnRequest,
@@ -123,6 +124,25 @@ impl Store {
         self.versions.check(request.revision)?;
         let range = self.versions.range(request);
         Ok(self.respond(Body::Range(range)))
+    }
+
+    /// Answers a query with bounded memory. The time grows with [`Self::query_visits`].
+    ///
+    /// # Errors
+    /// [`Error::Compacted`] or [`Error::FutureRevision`].
+    pub fn answer(&self, query: &Query) -> Result<Answer, Error> {
+        query.answer(&self.versions)
+    }
+
+    /// Returns an upper bound for the number of versions in one pass of a query.
+    ///
+    /// # Errors
+    /// [`Error::TooManyKeys`], for a transaction.
+    pub fn query_visits(&self, query: &Query) -> Result<usize, Error> {
+        match query {
+            Query::Range(range) => Ok(self.versions.visits(range, 0)),
+            Query::Txn(txn) => self.visits(txn),
+        }
     }
 
     /// Returns the newest versions of `keys`, sorted by key. The records are borrowed, not copied.

@@ -15,6 +15,7 @@ mod changes;
 mod hash;
 mod read;
 mod restore;
+mod scan;
 mod sweep;
 
 use crate::keys::Keys;
@@ -25,6 +26,7 @@ pub use all::AllVersions;
 pub use changes::Changes;
 pub use hash::KvHash;
 pub(crate) use restore::Counts;
+pub(crate) use scan::{BATCH, Scan};
 
 /// All versions of all keys, except the compacted versions.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,5 +1,6 @@
 //! Read: reads ranges of keys, in the newest state or at an earlier revision.
 
+use std::cmp::Ordering;
 use std::iter::{Peekable, Take};
 use std::ops;
 
@@ -36,8 +37,7 @@ impl Versions {
                 ..Range::default()
             };
         }
-        let limit = usize::try_from(request.limit).unwrap_or(0);
-        let limit = if limit == 0 { usize::MAX } else { limit };
+        let limit = limit(request);
         // Read one key more than the limit. This shows whether the range has more keys.
         let most = match is_sorted_by_key(request) {
             true => limit.saturating_add(1),
@@ -203,7 +203,15 @@ impl<'a> Iterator for Read<'a> {
     }
 }
 
-fn is_sorted_by_key(request: &RangeRequest) -> bool {
+/// The most records that a request wants.
+pub(super) fn limit(request: &RangeRequest) -> usize {
+    match usize::try_from(request.limit) {
+        Ok(limit @ 1..) => limit,
+        _ => usize::MAX,
+    }
+}
+
+pub(super) fn is_sorted_by_key(request: &RangeRequest) -> bool {
     request.sort_target() == SortTarget::Key && request.sort_order() != SortOrder::Descend
 }
 
@@ -214,26 +222,29 @@ fn sort_first(kvs: &mut [Record], limit: usize, request: &RangeRequest) {
     if is_sorted_by_key(request) {
         return;
     }
-    let compare = |one: &Record, other: &Record| {
-        let (one, other) = (one.fields(), other.fields());
-        let ordering = match request.sort_target() {
-            SortTarget::Key => one.key.cmp(other.key),
-            SortTarget::Version => one.version.cmp(&other.version),
-            SortTarget::Create => one.create_revision.cmp(&other.create_revision),
-            SortTarget::Mod => one.mod_revision.cmp(&other.mod_revision),
-            SortTarget::Value => one.value.cmp(other.value),
-        };
-        let ordering = match request.sort_order() {
-            SortOrder::Descend => ordering.reverse(),
-            SortOrder::None | SortOrder::Ascend => ordering,
-        };
-        ordering.then_with(|| one.key.cmp(other.key))
-    };
+    let compare = |one: &Record, other: &Record| order(request, one, other);
     let unsorted = match limit < kvs.len() {
         true => kvs.select_nth_unstable_by(limit - 1, compare).0,
         false => kvs,
     };
     unsorted.sort_unstable_by(compare);
+}
+
+/// The requested order of two records. Records of different keys are never equal.
+pub(super) fn order(request: &RangeRequest, one: &Record, other: &Record) -> Ordering {
+    let (one, other) = (one.fields(), other.fields());
+    let ordering = match request.sort_target() {
+        SortTarget::Key => one.key.cmp(other.key),
+        SortTarget::Version => one.version.cmp(&other.version),
+        SortTarget::Create => one.create_revision.cmp(&other.create_revision),
+        SortTarget::Mod => one.mod_revision.cmp(&other.mod_revision),
+        SortTarget::Value => one.value.cmp(other.value),
+    };
+    let ordering = match request.sort_order() {
+        SortOrder::Descend => ordering.reverse(),
+        SortOrder::None | SortOrder::Ascend => ordering,
+    };
+    ordering.then_with(|| one.key.cmp(other.key))
 }
 
 fn has_filter(request: &RangeRequest) -> bool {
@@ -246,7 +257,7 @@ fn has_filter(request: &RangeRequest) -> bool {
     limits.iter().any(|limit| *limit != 0)
 }
 
-fn passes(request: &RangeRequest, record: &Record) -> bool {
+pub(super) fn passes(request: &RangeRequest, record: &Record) -> bool {
     if !has_filter(request) {
         return true;
     }
