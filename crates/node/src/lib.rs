@@ -64,6 +64,7 @@ pub use limits::admission::{Admission, Admitted, Bounds};
 pub use limits::budget::{Account, Budget, BudgetFull};
 pub use limits::buffer::Buffer;
 pub use limits::descriptors::{Descriptors, raise_file_limit};
+pub use limits::lane::Claim;
 pub use limits::pace::Pace;
 pub use limits::shares::{Consumer, Full, Shares};
 pub use location::Location;

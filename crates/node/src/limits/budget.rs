@@ -1,10 +1,13 @@
 //! Budget: limits the bytes that a node holds for requests, calls and unread
 //! answers.
 //!
-//! All connections share one budget. It counts the requests of clients, the requests of other nodes
-//! (*calls*), and the answers. Each request or call has an account. The account takes bytes from
-//! the budget as data arrives or is produced. The account releases the bytes after the answer has
-//! been sent. When the budget is used up, a client's request is refused, but a call waits.
+//! All connections share one budget. The bodies of writes and the large answers each have a
+//! [`lane`](super::lane) of their own, in which requests wait their turn. So slow readers cannot
+//! hold up writes.
+//!
+//! *Accounts* count the rest: open requests with their small messages, and the requests of other
+//! nodes (*calls*). An open request is in memory whether it waits or not. So when the budget is
+//! used up, a client's request is refused, but a call waits.
 //!
 //! If only one account holds bytes, this account is allowed to exceed the budget. So a node with no
 //! other work can serve any valid request, even a request that is larger than the budget.
@@ -14,10 +17,19 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
+use tokio::time::timeout;
 
+use crate::limits::lane::{Claim, Lane};
 use crate::limits::shares::{Consumer, Full, Shares};
+
+/// The longest wait for a turn, for clients without a deadline of their own. A stalled transfer is
+/// ended sooner, so those who wait behind it are served.
+const TURN_MAX: Duration = Duration::from_secs(90);
+/// How many long passes over the consistent entries run at a time.
+const PASSES_MAX: usize = 4;
 
 /// The budget of a node. Clones share the same budget.
 #[derive(Clone, Debug)]
@@ -28,6 +40,9 @@ struct Shared {
     bytes_max: usize,
     held: Mutex<Shares>,
     freed: Notify,
+    reads: Arc<Lane>,
+    writes: Arc<Lane>,
+    passes: Arc<Semaphore>,
 }
 
 /// Counts the bytes of one request, call or message. The bytes return to the budget when the last
@@ -87,6 +102,9 @@ impl Budget {
             bytes_max,
             held: Mutex::default(),
             freed: Notify::new(),
+            reads: Lane::new(bytes_max / 2),
+            writes: Lane::new(bytes_max / 4),
+            passes: Arc::new(Semaphore::new(PASSES_MAX)),
         }))
     }
 
@@ -97,14 +115,60 @@ impl Budget {
         self.account(self.0.bytes_max / 4 * 3, consumer)
     }
 
+    /// The same as [`Self::request`], but the account leaves a sixteenth of the budget to writes.
+    /// It is for reads, and for what a request holds while it waits.
+    pub fn yielding(&self, consumer: Option<Consumer>) -> Account {
+        self.account(self.0.bytes_max / 16 * 11, consumer)
+    }
+
+    /// Waits until `claim` has grown by `bytes`. `meanwhile` is the memory that the request needs
+    /// for waiting. Safe to cancel.
+    ///
+    /// # Errors
+    /// [`BudgetFull`], if there is no memory even for waiting, or after 90 s.
+    pub async fn turn(
+        &self,
+        claim: &Claim,
+        bytes: usize,
+        meanwhile: usize,
+    ) -> Result<(), BudgetFull> {
+        if claim.try_turn(bytes) {
+            return Ok(());
+        }
+        let waiting = self.yielding(claim.consumer().cloned());
+        if meanwhile > 0 {
+            waiting.take(meanwhile)?;
+        }
+        // Waiting is rare, so its future must not enlarge that of every request.
+        let turn = Box::pin(timeout(TURN_MAX, claim.turn(bytes))).await;
+        turn.map_err(|_| {
+            let (used, limit) = claim.lane_bytes();
+            BudgetFull::ForAll { used, limit }
+        })
+    }
+
     /// Creates an account for a request from another node, and for the answer.
     pub(crate) fn call(&self) -> Account {
         self.account(self.0.bytes_max, None)
     }
 
-    /// The bytes of all accounts together.
+    /// Creates an empty claim for a large answer. Such claims share half of the budget.
+    pub fn reading(&self, consumer: Option<Consumer>) -> Claim {
+        self.0.reads.claim(consumer)
+    }
+
+    /// Creates an empty claim for the body of a write. Such claims share a quarter of the budget.
+    pub fn writing(&self, consumer: Option<Consumer>) -> Claim {
+        self.0.writes.claim(consumer)
+    }
+
+    pub(super) fn passes(&self) -> &Arc<Semaphore> {
+        &self.0.passes
+    }
+
+    /// The bytes of all accounts and claims together.
     pub fn used(&self) -> usize {
-        lock(&self.0.held).used()
+        lock(&self.0.held).used() + self.0.reads.used() + self.0.writes.used()
     }
 
     /// The size of the budget.
@@ -215,10 +279,6 @@ fn lock(held: &Mutex<Shares>) -> MutexGuard<'_, Shares> {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use std::time::Duration;
-
-    use tokio::time::timeout;
-
     use super::*;
 
     #[test]
@@ -265,6 +325,22 @@ mod tests {
             limit: 300,
         };
         assert_eq!(budget.request(None).take(301), Err(too_large));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn reads_leave_room_for_writes_and_do_not_wait_for_ever() {
+        let budget = Budget::new(1_600);
+        let (stalled, late) = (budget.reading(None), budget.reading(None));
+        stalled.force(5_000);
+        let small = budget.yielding(None);
+        small.take(1_100).unwrap();
+        for (meanwhile, waits) in [(1, Duration::ZERO), (0, TURN_MAX)] {
+            let began = tokio::time::Instant::now();
+            assert!(budget.turn(&late, 1, meanwhile).await.is_err());
+            assert_eq!(began.elapsed(), waits);
+        }
+        budget.request(None).take(100).unwrap();
+        assert!(budget.writing(None).try_turn(400));
     }
 
     #[test]

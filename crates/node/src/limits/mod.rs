@@ -4,5 +4,7 @@ pub(crate) mod admission;
 pub(crate) mod budget;
 pub(crate) mod buffer;
 pub(crate) mod descriptors;
+pub(crate) mod lane;
 pub(crate) mod pace;
+mod passes;
 pub(crate) mod shares;

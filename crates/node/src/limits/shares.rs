@@ -68,6 +68,12 @@ impl Shares {
         self.used
     }
 
+    /// How much this client uses.
+    pub(crate) fn of(&self, consumer: Option<&Consumer>) -> usize {
+        let own = consumer.and_then(|it| self.by_consumer.get(it));
+        own.copied().unwrap_or_default()
+    }
+
     /// Reserves `more` units of the resource for `consumer`. `limit` is the size of the resource.
     /// If `consumer` is `None`, only this total limit applies.
     ///
@@ -83,8 +89,7 @@ impl Shares {
         if more > free {
             return Err(Full::ForAll(self.used));
         }
-        let own = consumer.and_then(|it| self.by_consumer.get(it).copied());
-        let own = own.unwrap_or_default();
+        let own = self.of(consumer);
         if consumer.is_some() && !may_take(own, more, free, SHARE) {
             return Err(Full::ForOne(own));
         }
