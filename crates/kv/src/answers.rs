@@ -98,6 +98,11 @@ impl Answers {
         Some(response.ok_or(Error::DoneBefore))
     }
 
+    /// How many responses have expired. The next [`Self::add`] drops them.
+    pub(crate) fn count_expired(&self, now_ms: u64) -> usize {
+        self.place_of_age((now_ms.saturating_sub(KEPT_MS), 0))
+    }
+
     fn last_of(&self, series: u64) -> Option<&Arc<Answer>> {
         let answer = self.all.get(self.place(series));
         answer.filter(|answer| answer.id.series == series)

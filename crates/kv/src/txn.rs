@@ -108,7 +108,7 @@ pub(crate) fn written_bytes(txn: &TxnRequest, size: impl Fn(&PutRequest) -> usiz
 /// Sums the costs of all conditions and operations of a transaction, including nested
 /// transactions. `of_compare` and `of_operation` return these costs. Only one branch runs,
 /// so only the branch with the larger sum counts.
-fn largest_sum(
+pub(crate) fn largest_sum(
     txn: &TxnRequest,
     of_compare: &dyn Fn(&Compare) -> usize,
     of_operation: &dyn Fn(&Operation) -> usize,

@@ -4,16 +4,18 @@
 //! The state is in memory. The log is on disk. From time to time, a snapshot replaces the oldest
 //! records of the log.
 //!
-//! Readers watch [`Agreed`], which changes at most once for each batch of records. If a record
+//! Readers watch [`Agreed`], which changes only between two records. If a record
 //! changes the consistent entries, it does not wake these readers. The reason is that there can be
 //! thousands of such records per second. Only a [`KvObserver`] is notified of such records.
 //!
-//! A state can have a million entries, and reading, writing or freeing so many entries takes up to
-//! a second. This work runs on other threads, so it does not block the node. After a start, a
-//! manager votes and accepts records while it is still reading its state.
+//! A state can have a million entries, and reading, writing, deleting or freeing so many entries
+//! takes about a second. This work runs on other threads, so it does not block the node. After a
+//! start, a manager votes and accepts records while it is still reading its state.
 
+use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 use std::{io, iter};
 
 use dui_core::{LeaderNews, NodeId};
@@ -37,9 +39,12 @@ use crate::runtime::spawn_blocking;
 use crate::store::{LogStore, Pieces, Snapshots, StoreError};
 use crate::types::{Entry, LogId, SnapshotMeta, StoredMembership, Types, raised_by};
 
-/// If a batch has more records than this, `apply` yields after the batch, so that other tasks can
-/// run.
-const BATCH_MAX: usize = 64;
+/// The [cost](dui_kv::Store::cost) of the records that are applied before other tasks get their
+/// turn: a few milliseconds. A record that costs more is applied on another thread.
+const TURN_COST: usize = 2_048;
+/// How long a replaced state is kept. Readers drop their clones in this time, so that none of them
+/// is the last owner, which has to free the state.
+const REPLACED_KEPT: Duration = Duration::from_secs(1);
 
 /// The agreed state, together with the id of the last record that was applied to it.
 #[derive(Clone, Debug, Default)]
@@ -82,6 +87,14 @@ impl Agreed {
     /// The index of the last record that was applied, or 0 if no record was applied yet.
     pub fn index(&self) -> u64 {
         self.applied.as_ref().map_or(0, |id| id.index)
+    }
+
+    /// The [cost](dui_kv::Store::cost) of `entry`, if it is the next record.
+    fn cost(&self, entry: &Entry) -> usize {
+        match &entry.payload {
+            EntryPayload::Normal(Command::Kv(command)) => self.state.kv().cost(command),
+            _ => 1,
+        }
     }
 
     /// Applies the next record.
@@ -186,6 +199,8 @@ pub struct StateMachine {
     /// The observer of the consistent entries. `Group::observe` sets it.
     pub(crate) observer: Arc<OnceLock<Arc<dyn KvObserver>>>,
     pub(crate) checks: Arc<Checks>,
+    /// The cost of the records since other tasks last got their turn.
+    spent: usize,
 }
 
 /// Loads the agreed state when a manager starts. First it reads the snapshot. Then it applies the
@@ -261,6 +276,7 @@ impl StateMachine {
             snapshots: snapshots.clone(),
             observer: Arc::default(),
             checks: Arc::default(),
+            spent: 0,
         };
         let loading = Loading {
             saved,
@@ -271,6 +287,58 @@ impl StateMachine {
             loaded: sender,
         };
         Ok((machine, (!is_new).then_some(loading)))
+    }
+
+    fn is_large(&self, next: &Entry) -> bool {
+        self.agreed.borrow().cost(next) > TURN_COST
+    }
+
+    /// Applies as many records from the front of `batch` as fit into this turn.
+    fn apply_turn(&mut self, batch: &mut VecDeque<Entry>) -> Vec<Outcome> {
+        let mut outcomes = Vec::with_capacity(batch.len().min(TURN_COST));
+        let mut most = Effect::Nothing;
+        self.agreed.send_if_modified(|agreed| {
+            let mut is_news = false;
+            while let Some(entry) = batch.pop_front_if(|next| {
+                self.spent += agreed.cost(next);
+                self.spent <= TURN_COST
+            }) {
+                let effect = Effect::of(&entry);
+                is_news |= effect == Effect::Nothing;
+                most = most.max(effect);
+                if let EntryPayload::Normal(command) = &entry.payload
+                    && let Some(to) = raised_by(command)
+                {
+                    let version = to.0;
+                    tracing::info!(target: "dui", event = "cluster_version_raised", version);
+                }
+                let is_blank = matches!(entry.payload, EntryPayload::Blank);
+                outcomes.push(agreed.take(entry));
+                if is_blank {
+                    self.checks.begin(Checkpoint {
+                        index: agreed.index(),
+                        state: agreed.state.clone(),
+                        membership: agreed.membership.membership().clone(),
+                    });
+                }
+            }
+            is_news
+        });
+        self.tell(most);
+        outcomes
+    }
+
+    /// Applies a record to a clone of the state, on another thread. Until then, readers get the
+    /// state before the record, and wait for no lock.
+    async fn apply_large(&self, entry: Entry) -> io::Result<Outcome> {
+        let (effect, mut next) = (Effect::of(&entry), self.agreed.borrow().clone());
+        let (outcome, next) = off_the_runtime(move || Ok((next.take(entry), next))).await?;
+        self.agreed.send_if_modified(|agreed| {
+            free_later(std::mem::replace(agreed, next));
+            false
+        });
+        self.tell(effect);
+        Ok(outcome)
     }
 
     /// Notifies the observer, unless `effect` is `Effect::Nothing`.
@@ -308,43 +376,25 @@ impl RaftStateMachine<Types> for StateMachine {
             + Send,
     {
         self.loaded.wait().await?;
-        // Collect the whole batch first, so that watchers see the batch as one change.
-        let (batch, answers): (Vec<_>, Vec<_>) = entries.try_collect().await?;
-        let mut outcomes = Vec::with_capacity(batch.len());
-        let mut most = Effect::Nothing;
-        self.agreed.send_if_modified(|agreed| {
-            let mut is_news = false;
-            for entry in batch {
-                let effect = Effect::of(&entry);
-                is_news |= effect == Effect::Nothing;
-                most = most.max(effect);
-                if let EntryPayload::Normal(command) = &entry.payload
-                    && let Some(to) = raised_by(command)
-                {
-                    let version = to.0;
-                    tracing::info!(target: "dui", event = "cluster_version_raised", version);
-                }
-                let is_blank = matches!(entry.payload, EntryPayload::Blank);
-                outcomes.push(agreed.take(entry));
-                if is_blank {
-                    self.checks.begin(Checkpoint {
-                        index: agreed.index(),
-                        state: agreed.state.clone(),
-                        membership: agreed.membership.membership().clone(),
-                    });
+        let (mut batch, responders): (VecDeque<_>, Vec<_>) = entries.try_collect().await?;
+        let mut responders = responders.into_iter();
+        while !batch.is_empty() {
+            let mut outcomes = self.apply_turn(&mut batch);
+            let is_turn_over = !batch.is_empty();
+            if let Some(large) =
+                batch.pop_front_if(|next| self.is_large(next) && outcomes.is_empty())
+            {
+                outcomes.push(self.apply_large(large).await?);
+            }
+            for (outcome, responder) in outcomes.into_iter().zip(&mut responders) {
+                if let Some(responder) = responder {
+                    responder.send(outcome);
                 }
             }
-            is_news
-        });
-        self.tell(most);
-        let is_large = outcomes.len() > BATCH_MAX;
-        for (responder, outcome) in answers.into_iter().zip(outcomes) {
-            if let Some(responder) = responder {
-                responder.send(outcome);
+            if is_turn_over {
+                self.spent = 0;
+                tokio::task::yield_now().await;
             }
-        }
-        if is_large {
-            tokio::task::yield_now().await;
         }
         Ok(())
     }
@@ -368,7 +418,7 @@ impl RaftStateMachine<Types> for StateMachine {
         off_the_runtime(move || save(&snapshots, &saved)).await?;
         let before = self.agreed.send_replace(installed);
         self.tell(Effect::Visible);
-        free(before).await;
+        free_later(before);
         Ok(())
     }
 
@@ -442,6 +492,14 @@ async fn off_the_runtime<T: Send + 'static>(
 pub(crate) async fn free(state: Agreed) {
     // Ignore the result, because dropping the state cannot fail.
     let _ = spawn_blocking(|| drop(state)).await;
+}
+
+/// Frees a state that readers may still hold.
+fn free_later(state: Agreed) {
+    tokio::spawn(async move {
+        tokio::time::sleep(REPLACED_KEPT).await;
+        free(state).await;
+    });
 }
 
 /// The fields of a snapshot that are not part of the [`State`].

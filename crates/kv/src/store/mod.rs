@@ -7,6 +7,7 @@
 //! identical stores, even if they run versions of dui with different validation rules.
 
 mod alarms;
+mod cost;
 mod due;
 mod sizes;
 mod snapshot;
@@ -39,8 +40,8 @@ const ITEM_BYTES: u64 = 64;
 /// The old cluster might have used higher revisions than the copy has, and a revision must never be
 /// used twice.
 const RAISE: i64 = 1 << 40;
-/// The maximum number of keys that a writing transaction may visit. Every manager visits
-/// these keys when it applies the transaction, and can do nothing else meanwhile.
+/// The maximum number of keys that a writing transaction may read or compare. Every manager visits
+/// these keys when it applies the transaction, and later writes wait meanwhile.
 const VISITS_WITH_WRITES_MAX: usize = 250_000;
 /// The maximum number of keys that a read-only transaction may visit. This limits the
 /// memory usage of such a transaction.

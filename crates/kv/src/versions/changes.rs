@@ -109,6 +109,13 @@ impl Versions {
     }
 }
 
+impl Changes<'_> {
+    /// Whether a single revision makes this read longer than the usual limit.
+    pub(crate) fn is_long(&self) -> bool {
+        self.size_hint().1 > Some(VISITED_MAX)
+    }
+}
+
 impl<'a> Iterator for Changes<'a> {
     type Item = &'a Record;
 

@@ -106,6 +106,12 @@ impl Versions {
         all.take_while(move |record| record.fields().lease == lease)
     }
 
+    /// The number of keys with this lease.
+    pub(crate) fn count_leased(&self, lease: i64) -> usize {
+        let is_before = |record: &Record| record.fields().lease <= lease;
+        self.leased.partition_point(is_before) - self.place_of_lease(lease, &[])
+    }
+
     /// The index of a key in `current`, and whether the key exists.
     fn find(&self, key: &[u8]) -> (usize, bool) {
         let place = self.current.partition_point(|record| record.key() < key);

@@ -125,6 +125,13 @@ impl Watches {
         watch.is_some_and(|watch| !watch.is_behind && watch.next <= self.seen + 1)
     }
 
+    /// Whether the next [`Self::read`] visits one revision with very many changes.
+    pub fn is_long(&self, id: u64, store: &Store) -> bool {
+        let watch = self.all.get(&id).filter(|watch| watch.is_behind);
+        let next = watch.and_then(|watch| store.next_changes(watch.keys(), watch.next).ok());
+        next.is_some_and(|(changes, _)| changes.is_long())
+    }
+
     // --- commands ---
 
     /// Adds a watch, and returns its id.
@@ -176,7 +183,7 @@ impl Watches {
         self.seen = store.revision();
         let mut woken = Vec::new();
         match store.next_changes(Keys::ALL, from) {
-            Ok((changes, last)) if last == self.seen => {
+            Ok((changes, last)) if last == self.seen && !changes.is_long() => {
                 for change in changes {
                     let revision = change.mod_revision();
                     for id in self.index.find(change.key()) {
@@ -203,7 +210,7 @@ impl Watches {
     }
 
     /// Reads the next events of a watch. Each call takes a few milliseconds at
-    /// most. Call this again while [`Self::is_behind`] is true, and let other
+    /// most, unless it [is long](Self::is_long). Call this again while [`Self::is_behind`] is true, and let other
     /// tasks run between two calls. Returns `None` if there is nothing to send
     /// to the client.
     ///

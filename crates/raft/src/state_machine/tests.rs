@@ -221,3 +221,89 @@ fn a_program_that_replays_the_log_sees_a_new_version_as_a_command_without_an_eff
     state.apply(&command);
     assert_eq!(state.pieces().collect::<Vec<_>>(), before);
 }
+
+fn kv(change: Change) -> Command {
+    let change = Some(change);
+    Command::Kv(dui_kv::Command { now_ms: 0, change })
+}
+
+/// Applies one batch. Returns the indexes at which another task on this thread got its turn.
+async fn turns_during(machine: &mut StateMachine, commands: Vec<Command>) -> Vec<u64> {
+    let agreed = machine.agreed.clone();
+    let batch = (agreed.borrow().index() + 1..).zip(commands);
+    let batch = batch.map(|(index, command)| Ok((record(index, command), None)));
+    let mut turns = Vec::new();
+    // The only blocking thread is taken until the first turn, so no work there can end before it.
+    let (go, gate) = std::sync::mpsc::channel();
+    tokio::task::spawn_blocking(move || gate.recv());
+    let other = std::future::poll_fn(|_| {
+        turns.push(agreed.borrow().index());
+        let _ = go.send(());
+        std::task::Poll::Pending
+    });
+    tokio::select! {
+        biased;
+        applied = machine.apply(stream::iter(batch)) => applied.unwrap(),
+        () = other => {}
+    }
+    turns
+}
+
+#[test]
+fn other_tasks_run_during_a_long_batch_and_during_one_large_record() {
+    use dui_kv::{
+        DeleteRangeRequest, LeaseGrantRequest, LeaseRevokeRequest, Operation, RequestOp, TxnRequest,
+    };
+    const KEYS: u64 = 5_000;
+    let all = DeleteRangeRequest {
+        key: vec![0],
+        range_end: vec![0],
+        ..DeleteRangeRequest::default()
+    };
+    let request = Some(Operation::Delete(all.clone()));
+    let txn = TxnRequest {
+        success: vec![RequestOp { request }],
+        ..TxnRequest::default()
+    };
+    let expire = Command::Kv(dui_kv::Command {
+        now_ms: 60_000,
+        change: Some(Change::Expire(LeaseIds { ids: vec![7] })),
+    });
+    let revoke = Change::Revoke(LeaseRevokeRequest { id: 7 });
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime
+        .enable_time()
+        .max_blocking_threads(1)
+        .build()
+        .unwrap();
+    for large in [
+        kv(Change::Delete(all)),
+        kv(Change::Txn(txn)),
+        kv(revoke),
+        expire,
+    ] {
+        let opened = crate::store::in_memory();
+        let (mut machine, _) = StateMachine::open(&opened.log, opened.snapshots).unwrap();
+        let mut fill = vec![
+            created(),
+            kv(Change::Grant(LeaseGrantRequest { ttl: 5, id: 7 })),
+        ];
+        fill.extend((0..KEYS).map(|number| {
+            kv(Change::Put(PutRequest {
+                key: number.to_string().into(),
+                lease: 7,
+                ..PutRequest::default()
+            }))
+        }));
+        let turns = runtime.block_on(turns_during(&mut machine, fill));
+        assert_eq!(turns, [TURN_COST as u64, 2 * TURN_COST as u64]);
+
+        let turns = runtime.block_on(turns_during(&mut machine, vec![large, joined(7)]));
+        assert_eq!(turns.first(), Some(&(KEYS + 2)));
+        let state = machine.agreed.borrow().state.clone();
+        assert_eq!(
+            (state.kv().lease_keys(7).count(), state.members().len()),
+            (0, 1)
+        );
+    }
+}

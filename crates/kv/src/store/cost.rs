@@ -1,0 +1,65 @@
+//! Cost: estimates the work of a command before it is applied.
+
+use super::Store;
+use crate::keys::Keys;
+use crate::request::{Change, Command, DeleteRangeRequest, LeaseIds, Operation, PutRequest};
+use crate::txn;
+
+/// Copying this many bytes takes about as long as visiting one key.
+const BYTES_PER_KEY: usize = 4 << 10;
+
+impl Store {
+    /// About how many keys [`Self::apply`] visits for this command, if it is the next one. A visit
+    /// takes about a microsecond. The estimate does not walk through ranges.
+    pub fn cost(&self, command: &Command) -> usize {
+        let change = command.change.as_ref();
+        change.map_or(1, |change| self.cost_at(change, command.now_ms))
+    }
+
+    fn cost_at(&self, change: &Change, now_ms: u64) -> usize {
+        let of_lease = |id: &i64| 1 + self.versions.count_leased(*id);
+        1 + match change {
+            Change::Put(put) => self.cost_of_put(put),
+            Change::Delete(delete) => self.cost_of_delete(delete),
+            Change::Txn(request) => {
+                let writes = txn::largest_sum(request, &|_| 0, &|operation| match operation {
+                    Operation::Put(put) => 1 + self.cost_of_put(put),
+                    Operation::Delete(delete) => 1 + self.cost_of_delete(delete),
+                    Operation::Range(_) | Operation::Txn(_) => 0,
+                });
+                writes + txn::visits(&self.versions, request)
+            }
+            Change::Revoke(revoke) => of_lease(&revoke.id),
+            Change::Expire(LeaseIds { ids }) => ids.iter().map(of_lease).sum(),
+            Change::KeepAlive(LeaseIds { ids }) => ids.len(),
+            Change::Sweep(most) => u32::try_from(*most).unwrap_or(u32::MAX) as usize,
+            Change::Once(once) => {
+                let own = once
+                    .change
+                    .as_ref()
+                    .map_or(0, |change| self.cost_at(change, now_ms));
+                own + self.answers.count_expired(now_ms)
+            }
+            Change::Compact(_)
+            | Change::Grant(_)
+            | Change::Configure(_)
+            | Change::Full(_)
+            | Change::Alarm(_) => 0,
+        }
+    }
+
+    fn cost_of_put(&self, put: &PutRequest) -> usize {
+        let kept = put.ignore_value.then(|| self.versions.get(&put.key));
+        let bytes = kept
+            .flatten()
+            .map_or(put.value.len(), |old| old.message().len());
+        bytes / BYTES_PER_KEY
+    }
+
+    fn cost_of_delete(&self, delete: &DeleteRangeRequest) -> usize {
+        match Keys::new(&delete.key, &delete.range_end) {
+            Keys::One(_) => 0,
+            keys => self.versions.places(keys).len(),
+        }
+    }
+}
