@@ -59,7 +59,15 @@ pub(crate) async fn fulfil(world: &World, key: &'static str, wish: Wish) -> bool
 
 async fn read(world: &World, process: &Process, key: &'static str) -> bool {
     let call = world.record().call();
-    let Some(store) = process.read().await else {
+    // Half of the reads try the copy of any manager first.
+    let mut store = match world.any().filter(|_| world.below(2) == 0) {
+        Some(any) => any.read_here().await,
+        None => None,
+    };
+    if store.is_none() {
+        store = process.read().await;
+    }
+    let Some(store) = store else {
         return false;
     };
     let read = Action::Read(value_in(&store, key));

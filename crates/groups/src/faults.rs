@@ -41,7 +41,7 @@ pub(crate) async fn happen(world: &Arc<World>) {
 
 fn strike(world: &Arc<World>, victim: Arc<Process>) {
     let id = victim.id;
-    match world.below(13) {
+    match world.below(14) {
         0..3 => {
             world.tell("the leader is killed");
             if let Some(leader) = world.leader() {
@@ -70,6 +70,9 @@ fn strike(world: &Arc<World>, victim: Arc<Process>) {
         9..11 => {
             spawn(change_voters(world.clone()));
         }
+        13 => {
+            spawn(split(world.clone(), id));
+        }
         11 if world.theme != Theme::SmallDisk => {
             world.tell(&format!("the disk of {} is full", id.0));
             let space = world.below(SPACE_BYTES) as usize;
@@ -93,6 +96,33 @@ fn cut_off(world: &World, id: NodeId) {
         if !receives {
             trouble.cut.insert((other, id));
         }
+    }
+}
+
+/// Lets all five vote, and parts the leader and `with` from the others, which elect at once.
+async fn split(world: Arc<World>, with: NodeId) {
+    let Some(leader) = world.leader() else {
+        return;
+    };
+    let _ = timeout(CHANGE_MAX, leader.set_voters(&MANAGERS.into())).await;
+    if !world.is_troubled() {
+        return;
+    }
+    world.tell(&format!(
+        "{} and {} are parted from the others",
+        leader.id.0, with.0
+    ));
+    let few = [leader.id, with];
+    let many: Vec<_> = MANAGERS
+        .into_iter()
+        .filter(|id| !few.contains(id))
+        .collect();
+    for (one, other) in many.iter().flat_map(|other| few.map(|one| (one, *other))) {
+        world.trouble().cut.extend([(one, other), (other, one)]);
+    }
+    let mut running = many.into_iter().filter_map(|id| world.process(id));
+    if let Some(voter) = running.find(|it| it.status().voters.contains(&it.id)) {
+        let _ = voter.group.leader_died(leader.id).await;
     }
 }
 

@@ -137,6 +137,13 @@ impl Process {
         confirmed.is_ok().then(|| self.copy())
     }
 
+    /// The same as [`Self::read`], on a follower too.
+    pub(crate) async fn read_here(&self) -> Option<Store> {
+        let catching_up = self.life.within(self.group.catch_up());
+        let caught_up = timeout(ANSWER_MAX, catching_up).await.ok()??;
+        caught_up.is_ok().then(|| self.copy())
+    }
+
     /// Writes the change of a client, if there is space for it.
     pub(crate) async fn write(&self, change: Change) -> Result<Response, Failure> {
         let Some(admission) = &self.admission else {

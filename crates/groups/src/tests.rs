@@ -64,6 +64,16 @@ fn reads_that_skip_the_read_index_are_found() {
 }
 
 #[test]
+fn a_follower_that_reads_before_the_read_index_is_found() {
+    is_found("unapplied-read", &["registers", "revisions"]);
+}
+
+#[test]
+fn a_read_index_without_a_majority_is_found() {
+    is_found("minority-read", &["registers", "revisions"]);
+}
+
+#[test]
 fn a_leader_that_goes_on_in_its_own_term_is_found() {
     is_found("leader-restore", &["registers", "revisions"]);
 }

@@ -43,11 +43,13 @@ pub(crate) enum Mistake {
 }
 
 impl Mistake {
-    pub(crate) const ALL: [Self; 12] = [
+    pub(crate) const ALL: [Self; 14] = [
         Self::Group("skipped-read-index", Bug::SkippedReadIndex),
         Self::Group("leader-restore", Bug::LeaderRestore),
         Self::Group("early-acknowledgement", Bug::EarlyAcknowledgement),
         Self::LeaseRestart,
+        Self::Copy("unapplied-read", CopyBug::UnappliedRead),
+        Self::Copy("minority-read", CopyBug::MinorityRead),
         Self::Copy("trusted-tail", CopyBug::TrustedTail),
         Self::Copy("forgetful-vote", CopyBug::ForgetfulVote),
         Self::Copy("ignored-hash", CopyBug::IgnoredHash),

@@ -49,6 +49,10 @@ pub enum CopyBug {
     IgnoredDisks,
     /// A leader refuses deletions too when the store is full.
     RefusedDeletion,
+    /// A follower reads before it has applied the read index.
+    UnappliedRead,
+    /// A leader takes itself and the follower that asks for a majority, in a group of any size.
+    MinorityRead,
 }
 
 impl CopyBug {

@@ -143,6 +143,7 @@ pub(crate) async fn metrics(
         view: handle.views().views.last().map(|view| view.number),
         requests: app.requests().counts(),
         request_times: app.requests().times(),
+        follower_reads: handle.consistent().follower_reads(),
         calls: handle.calls_made(),
         watchers: app.open_streams(),
         auth_failures: app.failures().counts(),

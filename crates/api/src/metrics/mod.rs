@@ -46,6 +46,7 @@ pub(crate) struct Scraped {
     pub(crate) requests: Vec<(&'static str, u64)>,
     pub(crate) request_times: [(&'static str, Histogram); 2],
     pub(crate) calls: u64,
+    pub(crate) follower_reads: u64,
     pub(crate) budget: Budget,
     pub(crate) process: Option<Process>,
 }
@@ -72,6 +73,13 @@ pub(crate) fn text(scraped: &Scraped) -> String {
     page.shared(&scraped.shared);
     let help = "Calls from this node to managers.";
     page.one("dui_calls_total", "counter", help, scraped.calls);
+    let help = "Linearizable reads that this node has answered as a follower.";
+    page.one(
+        "dui_follower_reads_total",
+        "counter",
+        help,
+        scraped.follower_reads,
+    );
     page.leader(scraped);
     if let Some(group) = &scraped.group {
         page.group(group);

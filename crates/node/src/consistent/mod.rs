@@ -16,6 +16,7 @@ mod seen;
 mod time;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use dui_core::NodeId;
@@ -153,6 +154,27 @@ impl Consistent {
     /// its copy, or gets a copy again. Returns `None` if this node has no copy now.
     pub fn changes(&self) -> Option<watch::Receiver<()>> {
         self.has_copy().then(|| self.replica().changes())
+    }
+
+    /// The same as [`Self::read`], on any voter. A follower asks the leader how far the log is
+    /// committed, and then reads its own copy.
+    ///
+    /// # Errors
+    /// Those of [`Self::read`]. [`Failure::NotLeader`] means that the leader must do this read:
+    /// this node has no copy, its copy lags, or the leader runs an older version.
+    pub async fn read_here(&self) -> Result<Store, Failure> {
+        let replica = self.replica();
+        match replica.place() {
+            Some(Place::There(_)) if replica.has_copy() => {
+                replica.read_as_follower(|| self.0.managers.group()).await
+            }
+            _ => replica.read().await,
+        }
+    }
+
+    /// How many calls of [`Self::read_here`] this node has answered as a follower.
+    pub fn follower_reads(&self) -> u64 {
+        self.replica().followed.load(Ordering::Relaxed)
     }
 
     // --- on the leader ---

@@ -4,6 +4,7 @@
 //! the agreed time (the clock for leases). The entries themselves are stored in the voter's Raft
 //! group. On the leader, the replica also writes changes.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -44,6 +45,9 @@ pub(crate) struct Replica {
     time: Mutex<AgreedTime>,
     renewals: Renewals,
     reads: Reads<Result<Store, Failure>>,
+    follower_reads: Reads<Result<Store, Failure>>,
+    /// How many reads this node has answered as a follower.
+    pub(super) followed: AtomicU64,
     pub(super) room: Semaphore,
 }
 
@@ -121,6 +125,8 @@ impl Replica {
             time: Mutex::default(),
             renewals: Renewals::default(),
             reads: Reads::new(),
+            follower_reads: Reads::new(),
+            followed: AtomicU64::new(0),
             room: Semaphore::new(ROOM_KIB),
         }
     }
@@ -294,6 +300,25 @@ impl Replica {
     pub(crate) fn stop(&self) {
         self.known.send_replace(Known::default());
         self.changes.send_replace(());
+    }
+
+    /// The same as [`Self::read`], on a follower.
+    pub(super) async fn read_as_follower(
+        &self,
+        group: impl FnOnce() -> Option<Group>,
+    ) -> Result<Store, Failure> {
+        let read = || async {
+            let group = group().ok_or(Failure::NotLeader)?;
+            // The group and its connections run on the node's thread, so the round does too.
+            let round = self.runtime.spawn(async move {
+                group.catch_up().await?;
+                Ok(entries_of(&group))
+            });
+            round.await.unwrap_or(Err(Failure::NotLeader))
+        };
+        let store = self.follower_reads.join(read).await?;
+        self.followed.fetch_add(1, Ordering::Relaxed);
+        Ok(store)
     }
 
     // --- commands that only a leader carries out ---

@@ -68,9 +68,15 @@ async fn every_node_finds_the_leader_which_alone_writes_and_every_voter_follows(
         assert_eq!(header.raft_term, news.term);
     }
     for manager in &managers {
-        follows(&manager.handle().consistent()).await;
+        let entries = manager.handle().consistent();
+        let read = until("it reads", async || entries.read_here().await.ok()).await;
+        assert!(has_color(&read));
+        let is_follower = id(manager).await != news.leader;
+        assert_eq!(entries.follower_reads(), u64::from(is_follower));
+        follows(&entries).await;
     }
     let entries = will.handle().consistent();
+    assert_eq!(entries.read_here().await, Err(Failure::NotLeader));
     assert!(!entries.has_copy() && entries.copy().is_none() && entries.changes().is_none());
 }
 

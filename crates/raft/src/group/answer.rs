@@ -23,6 +23,10 @@ impl Group {
     /// Answers a call of the manager `from`, and returns the encoded response.
     pub async fn serve(&self, from: NodeId, call: Call) -> Vec<u8> {
         let mut reply = Reply::default();
+        if let Some(vote) = call.reader {
+            reply.read_index = self.read_index(from, vote).await;
+            return reply.after(Vec::new());
+        }
         let response = match call.request {
             Some(request) => self.answer_noted(from, request, call.note).await.encode(),
             None => {

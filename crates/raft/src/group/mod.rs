@@ -26,6 +26,7 @@ mod network;
 mod parts;
 mod peers;
 mod probes;
+mod reads;
 mod reports;
 mod room;
 #[cfg(feature = "simulation")]

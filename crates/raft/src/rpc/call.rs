@@ -12,9 +12,9 @@ use dui_managers::version::ClusterVersion;
 use prost::{Enumeration, Message};
 
 use super::{Request, Response};
-use crate::codec::{log_id_in, proto};
+use crate::codec::{log_id_in, proto, vote_in, vote_out};
 use crate::group::{Lane, Transport};
-use crate::types::LogId;
+use crate::types::{LogId, Vote};
 
 /// Any request that a group answers. See [`Group::serve`](crate::group::Group::serve).
 #[derive(Debug)]
@@ -24,6 +24,8 @@ pub struct Call {
     pub(crate) request: Option<Request>,
     pub(crate) note: Note,
     pub(crate) question: Question,
+    /// The vote of a follower that asks for the read index.
+    pub(crate) reader: Option<Vote>,
 }
 
 impl Call {
@@ -42,6 +44,7 @@ impl Call {
             request,
             note: added.note.unwrap_or_default(),
             question: added.question(),
+            reader: added.reader.as_ref().map(vote_in).transpose()?,
         }))
     }
 
@@ -79,6 +82,8 @@ struct Added {
     note: Option<Note>,
     #[prost(enumeration = "Question", tag = "61")]
     question: i32,
+    #[prost(message, optional, tag = "64")]
+    reader: Option<proto::Vote>,
 }
 
 /// What a leader says with each append request.
@@ -111,6 +116,8 @@ pub(crate) enum Question {
     Digest = 1,
     /// Asks the leader to commit a blank record.
     Barrier = 2,
+    /// Asks the leader which record a linearizable read must wait for.
+    ReadIndex = 3,
 }
 
 impl Question {
@@ -131,13 +138,30 @@ impl Question {
     ) -> Option<Reply> {
         let call = Added {
             cluster: clusters_out(&[cluster]),
-            note: None,
             question: self.into(),
+            ..Added::default()
         };
         let bytes = transport
             .call(to, Lane::Bulk, call.encode_to_vec(), self.timeout())
             .await;
         Some(Reply::of(&bytes.ok()?))
+    }
+
+    /// Asks [`Self::ReadIndex`] of the leader for which this manager has `vote`.
+    pub(crate) async fn read_index(
+        transport: &dyn Transport,
+        cluster: ClusterId,
+        vote: Vote,
+    ) -> Option<u64> {
+        let call = Added {
+            cluster: clusters_out(&[cluster]),
+            question: Self::ReadIndex.into(),
+            reader: Some(vote_out(&vote)),
+            ..Added::default()
+        };
+        let (leader, limit) = (vote.leader_id.node_id.0, Self::ReadIndex.timeout());
+        let asking = transport.call(leader, Lane::Heartbeat, call.encode_to_vec(), limit);
+        Reply::of(&asking.await.ok()?).read_index
     }
 }
 
@@ -153,6 +177,8 @@ pub(crate) struct Reply {
     /// The cluster version, in the reply to a question.
     #[prost(uint32, tag = "63")]
     pub(crate) version: u32,
+    #[prost(uint64, optional, tag = "64")]
+    pub(crate) read_index: Option<u64>,
 }
 
 impl Reply {
