@@ -128,6 +128,10 @@ impl Port {
         }))
     }
 
+    pub(crate) fn is_for_clients(&self) -> bool {
+        self.0.kind == Kind::Clients
+    }
+
     /// Decides whether to accept a connection. Returns `None` if the caller must close
     /// the connection.
     pub(crate) fn admit(&self, peer: SocketAddr) -> Option<Accepted> {

@@ -14,13 +14,12 @@ use futures_util::future::OptionFuture;
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
-use tokio::task::{JoinError, JoinSet};
+use tokio::task::JoinSet;
 
 use crate::server::connection::{Closing, Connection};
-use crate::server::http_threads::{HttpThreads, InUse, Work};
+use crate::server::http_threads::HttpThreads;
 use crate::server::port::{Accepted, Port};
 use crate::server::session::Session;
-use crate::server::socket::Stage;
 use crate::server::tls::{Begun, Stream, handshake};
 use crate::server::{http1, http2};
 
@@ -30,10 +29,6 @@ const GRACE: Duration = Duration::from_secs(2);
 /// How long the kernel waits for the client to acknowledge TCP data. After this time, the kernel
 /// closes the connection.
 const UNCONFIRMED_MAX: Duration = Duration::from_secs(120);
-
-/// The tasks that serve the connections. If a connection must move to another thread, its task
-/// returns a future that continues to serve the connection.
-type Connections = JoinSet<Option<Work>>;
 
 /// Accepts connections from `listener`, and serves the routes of `port`, until `shutdown` resolves.
 /// `port` can also be a `Router`, which then gets the limits of a client port.
@@ -61,12 +56,12 @@ pub async fn serve_moving(
     let port = port.into();
     let (close, closing) = watch::channel(false);
     let mut connections = JoinSet::new();
-    let mut threads = HttpThreads::default();
+    let mut threads = HttpThreads::new();
     let mut shutdown = pin!(shutdown);
     loop {
         tokio::select! {
             () = &mut shutdown => break,
-            Some(ended) = connections.join_next() => resume(&mut connections, &mut threads, ended),
+            Some(_) = connections.join_next() => {}
             Some(next) = moves.recv() => listener = next,
             () = threads.end_idle() => {}
             accepted = listener.accept() => match accepted {
@@ -90,11 +85,7 @@ pub async fn serve_moving(
     }
     drop(listener);
     close.send_replace(true);
-    let finished = async {
-        while let Some(ended) = connections.join_next().await {
-            resume(&mut connections, &mut threads, ended);
-        }
-    };
+    let finished = async { while connections.join_next().await.is_some() {} };
     if tokio::time::timeout(GRACE, finished).await.is_err() {
         tracing::debug!(left = connections.len(), "connections cut off");
     }
@@ -107,60 +98,26 @@ pub async fn serve_moving(
 /// optimized for speed, but the calling crate (the dui binary) is optimized for size.
 #[inline(never)]
 fn spawn(
-    connections: &mut Connections,
+    connections: &mut JoinSet<()>,
     threads: &mut HttpThreads,
     (stream, peer): (TcpStream, SocketAddr),
     accepted: Accepted,
     closing: Closing,
 ) {
-    let stage = Arc::<Stage>::default();
-    match threads.next(connections.len()) {
-        None => {
-            let work = Box::pin(connection(stream, peer, accepted, closing, stage.clone()));
-            connections.spawn(threads.until_busy(work, stage))
+    // The health port stays on the event loop, where no client of the other port delays it.
+    let runtime = accepted.port.is_for_clients().then(|| threads.next());
+    let stream = stream.into_std();
+    let serving = async move {
+        // This registers the socket with the runtime that serves it.
+        match stream.and_then(TcpStream::from_std) {
+            Ok(stream) => connection(stream, peer, accepted, closing).await,
+            Err(error) => tracing::debug!(%peer, %error, "connection not taken over"),
         }
-        Some((runtime, in_use)) => {
-            let work = moved(stream, peer, accepted, closing, stage);
-            connections.spawn_on(finish(Box::pin(work), Some(in_use)), runtime)
-        }
     };
-}
-
-/// Handles a finished connection task. If the task has returned an unfinished future,
-/// the connection is still open, and a new task continues to serve it.
-fn resume(
-    connections: &mut Connections,
-    threads: &mut HttpThreads,
-    ended: Result<Option<Work>, JoinError>,
-) {
-    let Ok(Some(work)) = ended else {
-        return threads.count(connections.len());
+    match runtime.flatten() {
+        Some(runtime) => connections.spawn_on(serving, runtime),
+        None => connections.spawn(serving),
     };
-    match threads.next(connections.len()) {
-        None => connections.spawn(finish(work, None)),
-        Some((runtime, in_use)) => connections.spawn_on(finish(work, Some(in_use)), runtime),
-    };
-}
-
-/// Serves a connection until it ends.
-async fn finish(work: Work, _in_use: Option<InUse>) -> Option<Work> {
-    work.await;
-    None
-}
-
-/// Moves the connection to the runtime that polls this future, and serves it there.
-async fn moved(
-    stream: TcpStream,
-    peer: SocketAddr,
-    accepted: Accepted,
-    closing: Closing,
-    stage: Arc<Stage>,
-) {
-    let moved = stream.into_std().and_then(TcpStream::from_std);
-    match moved {
-        Ok(stream) => connection(stream, peer, accepted, closing, stage).await,
-        Err(error) => tracing::debug!(%peer, %error, "connection not taken over"),
-    }
 }
 
 /// Performs the TLS handshake of a connection. Returns `None` if the handshake fails, or if the
@@ -189,13 +146,7 @@ async fn begin(
     }
 }
 
-async fn connection(
-    stream: TcpStream,
-    peer: SocketAddr,
-    accepted: Accepted,
-    mut closing: Closing,
-    stage: Arc<Stage>,
-) {
+async fn connection(stream: TcpStream, peer: SocketAddr, accepted: Accepted, mut closing: Closing) {
     // Ignore errors: the connection also works without these socket options, only more slowly.
     let _ = stream.set_nodelay(true);
     let _ = SockRef::from(&stream).set_tcp_user_timeout(Some(UNCONFIRMED_MAX));
@@ -219,7 +170,7 @@ async fn connection(
         connection: Connection {
             peer,
             closing,
-            stage,
+            stage: Arc::default(),
             place: place.clone(),
             encrypted: begun.stream.is_encrypted(),
             certificate: begun.certificate,
@@ -262,12 +213,7 @@ mod tests {
     use std::sync::Arc;
 
     use axum::Router;
-    use axum::body::Body;
-    use axum::http::Request;
     use axum::routing::get;
-    use http_body_util::BodyExt;
-    use hyper::client::conn::http2::{SendRequest, handshake};
-    use hyper_util::rt::{TokioExecutor, TokioIo};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::sync::Notify;
     use tokio::time::Instant;
@@ -322,69 +268,20 @@ mod tests {
         busy.server.await.unwrap();
     }
 
-    /// Checks that a busy connection moves to another thread, and that a quiet one stays.
-    /// `connect` opens a connection. `ask` sends a request on it, and returns the response.
-    async fn check_moves<C>(
-        connect: impl AsyncFn(TcpStream) -> C,
-        ask: impl AsyncFn(&mut C) -> Vec<u8>,
-    ) {
+    #[tokio::test]
+    async fn even_the_first_client_is_served_away_from_the_event_loop() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap();
-        let own = std::thread::current().id();
-        let place = move || async move {
-            let is_here = std::thread::current().id() == own;
-            if is_here { "here." } else { "away." }
-        };
-        let router = Router::new().route("/", get(place));
-        let server = tokio::spawn(serve(listener, router, std::future::pending()));
-        let open = async || connect(TcpStream::connect(address).await.unwrap()).await;
-        let is_here = async |client: &mut C| ask(client).await.ends_with(b"here.");
-        let (mut busy, mut quiet) = (open().await, open().await);
-        for _ in 0..100 {
-            assert!(is_here(&mut busy).await && is_here(&mut quiet).await);
-        }
-        let mut others = Vec::new();
-        for _ in 0..20 {
-            others.push(open().await);
-        }
-        assert!(!is_here(&mut others[19]).await);
-        for _ in 0..100 {
-            is_here(&mut busy).await;
-        }
-        assert!(!is_here(&mut busy).await);
-        assert!(is_here(&mut quiet).await);
-        server.abort();
-    }
-
-    #[tokio::test]
-    async fn beside_many_connections_a_busy_one_moves_to_another_thread_and_a_quiet_one_stays() {
-        let ask = async |client: &mut TcpStream| {
-            let request = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n";
-            client.write_all(request).await.unwrap();
-            let mut answer = Vec::new();
-            while !answer.ends_with(b"here.") && !answer.ends_with(b"away.") {
-                assert_ne!(client.read_buf(&mut answer).await.unwrap(), 0);
-            }
-            answer
-        };
-        check_moves(async |stream| stream, ask).await;
-    }
-
-    #[tokio::test]
-    async fn a_busy_connection_with_http2_moves_too() {
-        let connect = async |stream| {
-            let begun = handshake(TokioExecutor::new(), TokioIo::new(stream));
-            let (client, connection) = begun.await.unwrap();
-            tokio::spawn(connection);
-            client
-        };
-        let ask = async |client: &mut SendRequest<Body>| {
-            let request = Request::get("http://x/").body(Body::empty()).unwrap();
-            let answer = client.send_request(request).await.unwrap();
-            let body = answer.into_body().collect().await.unwrap();
-            body.to_bytes().to_vec()
-        };
-        check_moves(connect, ask).await;
+        let mut client = TcpStream::connect(listener.local_addr().unwrap())
+            .await
+            .unwrap();
+        let name = async || std::thread::current().name().unwrap().to_owned();
+        let router = Router::new().route("/", get(name));
+        tokio::spawn(serve(listener, router, std::future::pending()));
+        let request = b"GET / HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n";
+        client.write_all(request).await.unwrap();
+        let mut answer = String::new();
+        client.read_to_string(&mut answer).await.unwrap();
+        assert!(answer.ends_with("dui-http"), "{answer}");
     }
 
     #[tokio::test]

@@ -11,7 +11,7 @@
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -50,10 +50,6 @@ pub(crate) struct Stage {
     /// Whether the answer is an event stream without an end.
     endless: AtomicBool,
     client_done: Notify,
-    requests: AtomicU64,
-    /// Whether the connection has moved to another thread, but the socket is not registered
-    /// with that thread's runtime yet.
-    has_moved: AtomicBool,
 }
 
 /// The node waits for the head of a request, or is reading it.
@@ -69,33 +65,6 @@ impl Stage {
     /// Records that the head of a request has been read.
     pub(crate) fn request(&self) {
         self.set(WORK);
-        self.requests.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// How many requests the connection has had.
-    pub(crate) fn requests(&self) -> u64 {
-        self.requests.load(Ordering::Relaxed)
-    }
-
-    /// Records that the connection has moved to another thread.
-    pub(crate) fn moved(&self) {
-        self.has_moved.store(true, Ordering::Relaxed);
-    }
-
-    /// If the connection has moved to another thread, registers its socket with the runtime of the
-    /// current thread.
-    pub(crate) fn follow(&self, stream: &mut Stream, context: &Context<'_>) {
-        if !self.has_moved.load(Ordering::Relaxed) {
-            return;
-        }
-        self.has_moved.store(false, Ordering::Relaxed);
-        // If the registration fails, the connection's previous thread keeps polling the socket. The
-        // connection still works, only more slowly, so the error is ignored.
-        let _ = stream.register_here();
-        // A write may still be waiting for a wake-up from the connection's previous thread. That
-        // thread no longer polls the socket, so the wake-up would never come. Wake the task here
-        // instead.
-        context.waker().wake_by_ref();
     }
 
     /// Records that the response to the request is ready.
@@ -256,8 +225,6 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let Self { stage, stream, .. } = &mut *self;
-        stage.follow(stream, context);
         let before = buffer.filled().len();
         let read = Pin::new(&mut self.stream).poll_read(context, buffer);
         if read.is_pending() {

@@ -64,9 +64,8 @@ pub(crate) async fn serve(stream: Stream, begun: Bytes, session: Session) -> hyp
     let client = Consumer::at(connection.peer.ip());
     let strangers = Strangers::new(port.strangers().clone(), client);
     let streams = Arc::new(Streams::new(connection.place.clone(), strangers));
-    let stage = connection.stage.clone();
     let opened = tokio::select! {
-        opened = timeout(head_timeout, Socket::open(stream, begun, streams.clone(), stage)) => opened,
+        opened = timeout(head_timeout, Socket::open(stream, begun, streams.clone())) => opened,
         () = closing.wait() => return Ok(()),
     };
     let Ok(Ok(socket)) = opened else {
@@ -75,7 +74,6 @@ pub(crate) async fn serve(stream: Stream, begun: Bytes, session: Session) -> hyp
     let opening = streams.clone();
     let only_strangers = !keep_alive || port.is_health();
     let service = service_fn(move |request: Request<Incoming>| {
-        connection.stage.request();
         let connection = Connection {
             is_beside_others: opening.is_busy(),
             ..connection.clone()

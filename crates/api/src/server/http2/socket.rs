@@ -16,7 +16,7 @@ use tokio::time::{Sleep, sleep};
 
 use super::streams::Streams;
 use crate::server::patience::Patience;
-use crate::server::socket::{Stage, UNREAD_INTERVAL};
+use crate::server::socket::UNREAD_INTERVAL;
 use crate::server::tls::Stream;
 
 /// The length of the preface that each client sends first (RFC 9113, section 3.4).
@@ -34,7 +34,6 @@ pub(super) struct Socket {
     /// Bytes that were read before the protocol was known. They have not been passed to hyper yet.
     begun: Bytes,
     streams: Arc<Streams>,
-    stage: Arc<Stage>,
     /// The timeout for a client that does not read.
     patience: Patience,
     /// Whether hyper has written data since its last complete flush.
@@ -53,7 +52,6 @@ impl Socket {
         mut stream: Stream,
         begun: Bytes,
         streams: Arc<Streams>,
-        stage: Arc<Stage>,
     ) -> io::Result<Self> {
         let mut begun = Vec::from(begun);
         while begun.len() < PREFACE_BYTES {
@@ -65,7 +63,6 @@ impl Socket {
             stream,
             begun: begun.into(),
             streams,
-            stage,
             patience: Patience::new(UNREAD_INTERVAL),
             has_written: false,
             stranger_bytes: 0,
@@ -139,8 +136,6 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let Self { stage, stream, .. } = &mut *self;
-        stage.follow(stream, context);
         self.streams.check()?;
         if self.begun.is_empty() {
             return match self.streams.is_known() {

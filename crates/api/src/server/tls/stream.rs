@@ -1,7 +1,6 @@
 //! Stream: a connection that may be encrypted.
 
 use std::io::{self, IoSlice};
-use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
@@ -50,20 +49,6 @@ impl Stream {
             Self::Plain(stream) => stream.take_error(),
             Self::Tls(stream) => stream.get_ref().0.take_error(),
         }
-    }
-
-    /// Registers the socket with the current runtime instead of its old one.
-    ///
-    /// # Errors
-    /// Fails if the process has no free file descriptor. The socket then stays
-    /// registered with its old runtime.
-    pub(crate) fn register_here(&mut self) -> io::Result<()> {
-        let socket = match self {
-            Self::Plain(stream) => stream,
-            Self::Tls(stream) => stream.get_mut().0,
-        };
-        *socket = TcpStream::from_std(socket.as_fd().try_clone_to_owned()?.into())?;
-        Ok(())
     }
 
     /// Whether the client has closed its side of the connection. This check consumes no data.
