@@ -7,12 +7,15 @@
 `Loader` runs the program in `etcd-load`, which uses etcd's own client for Go.
 """
 
+import fcntl
+import itertools
 import json
 import os
 import pathlib
 import re
 import shutil
 import signal
+import ssl
 import subprocess
 import time
 
@@ -144,15 +147,22 @@ class Etcd(Store):
 class OnHosts:
     """A member of a store on each host; a subclass has its command."""
 
+    # The SSL context for requests, if the members have TLS.
+    tls: ssl.SSLContext | None = None
+
     def __init__(self, show, hosts, home):
         self.show, self.hosts, self.home = show, hosts, home
-        self.places = [f"{host.ip}:{STORE_PORT}" for host in hosts]
-        self.key = show.key_file()
+        self.places = [self.gateway(host) for host in hosts]
+        self.key = show.key_file(f"key-{hosts[0].number}")
         home.mkdir()
         self.running = {}
         for host in hosts:
             self.start(host)
         self.leader()
+
+    def gateway(self, host):
+        """Where the member on this host takes requests in JSON."""
+        return f"{host.ip}:{STORE_PORT}"
 
     def start(self, host):
         log = self.show.dir / f"{type(self).__name__}-{host.number}.log"
@@ -161,7 +171,7 @@ class OnHosts:
     def leader(self):
         """The host of the leader, once all members name it."""
         def named():
-            number = leader_of(self.places)
+            number = leader_of(self.places, self.tls)
             return None if number is None else self.hosts[number]
         return net.wait_for("all members of the store name one leader", named, LED_S)
 
@@ -169,7 +179,7 @@ class OnHosts:
         """Waits until each member has all changes that any member has now."""
         def revisions():
             request = {"key": "AA==", "serializable": True}
-            return [int(call(place, "kv/range", request)["header"]["revision"]) for place in self.places]
+            return [int(call(place, "kv/range", request, self.tls)["header"]["revision"]) for place in self.places]
         self.leader()
         wanted = max(revisions())
         net.wait_for("all members of the store are current", lambda: min(revisions()) >= wanted, LED_S)
@@ -195,12 +205,12 @@ class EtcdOnHosts(OnHosts):
                 "--initial-advertise-peer-urls", peer, "--initial-cluster", members]
 
 
-def leader_of(places):
+def leader_of(places, tls=None):
     """The number of the member that all members at these addresses report as the
     leader. None if they do not agree.
     """
     try:
-        answers = [call(place, "maintenance/status") for place in places]
+        answers = [call(place, "maintenance/status", tls=tls) for place in places]
     except (OSError, ValueError, FellShort):
         return None
     named = {answer.get("leader") for answer in answers}
@@ -209,9 +219,9 @@ def leader_of(places):
     return ids.index(leader) if not named and leader in ids else None
 
 
-def call(place, method, request=None):
+def call(place, method, request=None, tls=None):
     """Calls a method by the JSON gateway. Returns its answer."""
-    status, text = ask(place, "POST", f"/v3/{method}", json.dumps(request or {}))
+    status, text = ask(place, "POST", f"/v3/{method}", json.dumps(request or {}), tls=tls)
     if status != 200:
         raise FellShort(f"/v3/{method} at {place}: {status} {text[:300]!r}")
     return json.loads(text)
@@ -231,9 +241,12 @@ class Loader:
         self.program = target / "go-etcd-load"
         # Debian's sources have no modules. So Go must also find dui's client by its path.
         client = target / "gopath/src/github.com/buming/dui/clients/go"
-        shutil.rmtree(client, ignore_errors=True)
-        shutil.copytree(lab.REPO / "clients" / "go", client)
-        go("build", "-o", self.program, ".", cwd=lab.HERE / "etcd-load", path=f"{target / 'gopath'}:{GO_SOURCES}")
+        # Several shows may start at once.
+        with open(lab.out() / "etcd-load.lock", "w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            shutil.rmtree(client, ignore_errors=True)
+            shutil.copytree(lab.REPO / "clients" / "go", client)
+            go("build", "-o", self.program, ".", cwd=lab.HERE / "etcd-load", path=f"{target / 'gopath'}:{GO_SOURCES}")
 
     def begin(self, command, count, places, *flags):
         """Starts a command, and does not wait for its first result."""
@@ -256,9 +269,11 @@ class Loader:
 class Running:
     """A running program. Each line of its output is a result in JSON."""
 
+    _numbers = itertools.count()
+
     def __init__(self, show, argv):
         self._name = pathlib.Path(argv[0]).name
-        name = f"{self._name}-{len(show.processes)}"
+        name = f"{self._name}-{next(self._numbers)}"
         self._out, self._log = show.dir / f"{name}.out", show.dir / f"{name}.log"
         self._out.touch()
         self._read = 0

@@ -2,7 +2,14 @@
 //
 //	etcd-load -n N COMMAND ADDRESS…
 //
-//	fill    gives N keys a value of 256 bytes
+//	fill    gives N keys a value of -size bytes
+//	put     puts N values to keys of `fill`, with a light client of its own, and measures them
+//	get     the same with linearizable gets
+//	scan    reads the N keys of `fill` in one range, beside writers
+//	trickle reads them at 1 MB/s, beside a writer
+//	locked  puts N values of -size bytes beside writers, while it holds a lock
+//	renew   keeps N short leases alive, and counts those that expire
+//	cancels cancels 50 gets at once, N times, beside writers
 //	delays  puts a value N times, and measures the time from each put to its event
 //	puts    N clients put values until SIGTERM, and report at each SIGUSR1
 //	hold    has N watches and N/10 leases until SIGTERM, while 100 keys change each second
@@ -19,6 +26,8 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -30,6 +39,7 @@ import (
 
 	dui "github.com/buming/dui/clients/go"
 	"go.etcd.io/etcd/clientv3"
+	"google.golang.org/grpc"
 )
 
 // answerMax is the longest time to wait for an answer. The node itself waits 5 s for a leader.
@@ -37,7 +47,29 @@ const answerMax = 7 * time.Second
 
 var value = strings.Repeat("x", 256)
 
+var (
+	size        = flag.Int("size", len(value), "the bytes of a value")
+	leaseID     = flag.Int64("lease", 0, "fill: the lease of the keys")
+	keyCount    = flag.Int("keys", 1000, "put, get: how many keys there are")
+	clientCount = flag.Int("clients", 1, "put, get: the calls in flight")
+	connections = flag.Int("connections", 1, "put, get: how many connections the clients share")
+	duration    = flag.Duration("duration", time.Hour, "put, get: begin no call after this time")
+)
+
+// trusted is nil without TLS.
+var trusted *tls.Config
+
+func trust(file string) error {
+	text, err := os.ReadFile(file)
+	trusted = &tls.Config{RootCAs: x509.NewCertPool()}
+	if err == nil && !trusted.RootCAs.AppendCertsFromPEM(text) {
+		return fmt.Errorf("%s has no certificate", file)
+	}
+	return err
+}
+
 func main() {
+	flag.Func("ca", "use TLS, and trust the authority in this file", trust)
 	n := flag.Int("n", 1, "how many: see the command")
 	ours := flag.Bool("dui", false, "puts: use dui's client")
 	flag.Parse()
@@ -58,6 +90,20 @@ func run(stopped context.Context, command string, addresses []string, n int, our
 	switch command {
 	case "fill":
 		return fill(addresses, n)
+	case "put":
+		return rate(addresses, n, "Put")
+	case "get":
+		return rate(addresses, n, "Range")
+	case "scan":
+		return scan(addresses, n)
+	case "trickle":
+		return trickle(addresses, n)
+	case "locked":
+		return locked(addresses, n)
+	case "renew":
+		return renew(addresses, n)
+	case "cancels":
+		return cancels(addresses, n)
 	case "delays":
 		return delays(addresses, n)
 	case "puts":
@@ -77,8 +123,8 @@ func run(stopped context.Context, command string, addresses []string, n int, our
 }
 
 // connect returns a client of etcd.
-func connect(addresses []string) (*clientv3.Client, error) {
-	return clientv3.New(clientv3.Config{Endpoints: addresses, DialTimeout: answerMax})
+func connect(addresses []string, options ...grpc.DialOption) (*clientv3.Client, error) {
+	return clientv3.New(clientv3.Config{Endpoints: addresses, DialTimeout: answerMax, TLS: trusted, DialOptions: options})
 }
 
 // connectOurs returns a client of dui.

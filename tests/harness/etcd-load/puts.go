@@ -21,6 +21,7 @@ type span struct {
 	First string `json:"first"`
 	// GapMS is the longest time without a successful put.
 	GapMS float64 `json:"gap_ms"`
+	P50MS float64 `json:"p50_ms"`
 	P99MS float64 `json:"p99_ms"`
 	MaxMS float64 `json:"max_ms"`
 }
@@ -66,6 +67,7 @@ func (m *meter) report() span {
 	sort.Slice(m.took, func(a, b int) bool { return m.took[a] < m.took[b] })
 	report := span{Puts: len(m.took), Failed: m.failed, First: m.first, GapMS: millis(m.gap)}
 	if len(m.took) > 0 {
+		report.P50MS = millis(m.took[len(m.took)/2])
 		report.P99MS = millis(m.took[len(m.took)*99/100])
 		report.MaxMS = millis(m.took[len(m.took)-1])
 	}
