@@ -243,7 +243,7 @@ fn document() -> utoipa::openapi::OpenApi {
 /// etcd's API, which has its own table.
 async fn other_path(State(app): State<App>, request: Request) -> Result<Response, Refusal> {
     match Call::of(&request) {
-        Some(call) => etcd::handle(app, call, request).await,
+        Some(call) => etcd::handle(&app, call, request).await,
         None => Err(unknown_path(request.uri().clone()).await),
     }
 }

@@ -24,6 +24,7 @@ use crate::codec::{Raw, Responses};
 use crate::error::Problem;
 use crate::memory;
 use crate::methods::{self, Handler, Method};
+use crate::reply::Claimed;
 use crate::service::Etcd;
 use crate::tunnels::WINDOW_MAX;
 use crate::unary::{self, BodyError, REQUEST_BYTES_MAX, too_long};
@@ -105,10 +106,12 @@ impl Etcd {
         // port has already counted the requests that come directly from clients.
         let _place = match origin {
             Origin::Client => None,
-            Origin::Node => memory::place_for(request.len(), self.budget())
+            Origin::Node => memory::turn_for(request.len(), self.budget())
+                .await
                 .map_err(|_| Problem::TooManyRequests.status())?,
         };
-        unary::response(&self.call(method, request, origin).await?)
+        let reply = self.call(method, request, origin).await?;
+        unary::response(self, method, reply).await
     }
 
     /// Serves requests that other nodes have forwarded. Runs until this node stops. Every node must
@@ -130,6 +133,9 @@ impl Etcd {
                 };
                 async move {
                     let response = etcd.answer(request, Origin::Node, false).await;
+                    if response.extensions().get::<Claimed>().is_some() {
+                        return Ok(response);
+                    }
                     let budget = etcd.budget().clone();
                     let counted = move |bytes| memory::until_sent(bytes, &budget);
                     let counted = move |frame: Frame<Bytes>| frame.map_data(&counted);

@@ -1,17 +1,26 @@
 //! Memory: counts large messages in the node's memory budget.
 //!
 //! Requests that come directly from clients are counted by the client port. This module counts the
-//! requests that other nodes forward to the leader. It also counts large responses, because a read
-//! can return all entries.
+//! requests that other nodes forward to the leader, and the messages of their streams.
 
 use bytes::Bytes;
 use dui_kv::{Body, Header, Response};
-use dui_node::{Account, Budget, BudgetFull};
+use dui_node::{Account, Budget, BudgetFull, Claim};
 use tonic::Status;
 
 /// A message of at most this many bytes does not count towards the memory budget. Lease renewals
 /// are smaller, so they still work when the budget is used up.
-const FREE_BYTES: usize = 16 << 10;
+pub(crate) const FREE_BYTES: usize = 16 << 10;
+
+/// Waits until a request of this size that another node has forwarded may be carried out.
+pub(crate) async fn turn_for(bytes: usize, budget: &Budget) -> Result<Option<Claim>, BudgetFull> {
+    if bytes <= FREE_BYTES {
+        return Ok(None);
+    }
+    let claim = budget.writing(None);
+    budget.turn(&claim, bytes, bytes).await?;
+    Ok(Some(claim))
+}
 
 /// Reserves `bytes` of the memory budget for a message. Returns `None` if the message is too small
 /// to be counted.
@@ -19,7 +28,7 @@ pub(crate) fn place_for(bytes: usize, budget: &Budget) -> Result<Option<Account>
     if bytes <= FREE_BYTES {
         return Ok(None);
     }
-    let account = budget.request(None);
+    let account = budget.yielding(None);
     account.take(bytes)?;
     Ok(Some(account))
 }
@@ -55,7 +64,8 @@ pub(crate) fn is_excessive(response: &Response, budget: &Budget) -> bool {
     matches!(response.body, Body::Txn { .. }) && response.size() > budget.bytes_max()
 }
 
-fn held(bytes: Bytes, place: Option<Account>) -> Bytes {
+/// Keeps `place` until the bytes are dropped.
+pub(crate) fn held(bytes: Bytes, place: Option<impl Send + 'static>) -> Bytes {
     match place {
         Some(place) => Bytes::from_owner(Held {
             bytes,
@@ -66,12 +76,12 @@ fn held(bytes: Bytes, place: Option<Account>) -> Bytes {
 }
 
 /// Bytes that count towards the memory budget until they are dropped.
-struct Held {
+struct Held<Place> {
     bytes: Bytes,
-    _place: Account,
+    _place: Place,
 }
 
-impl AsRef<[u8]> for Held {
+impl<Place> AsRef<[u8]> for Held<Place> {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }

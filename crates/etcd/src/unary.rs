@@ -5,18 +5,26 @@
 //! of such calls itself. It follows the specification "gRPC over HTTP2". Tonic still serves
 //! all streaming calls.
 
-use std::convert::Infallible;
 use std::pin::{Pin, pin};
-use std::task::{Context, Poll};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
+use dui_node::Claim;
+use futures_util::StreamExt;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Response};
 use http_body_util::BodyExt;
-use hyper::body::{Body as HttpBody, Frame};
+use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::metadata::{GRPC_CONTENT_TYPE, MetadataValue};
+
+use crate::codec::Responses;
+use crate::memory::held;
+use crate::methods::{Access, Method};
+use crate::reply::{Claimed, Ready, Reply};
+use crate::service::Etcd;
 
 /// The size of the largest request that a node reads, in bytes. Etcd has the same limit.
 /// The store has a lower limit of 1.5 MiB.
@@ -24,6 +32,9 @@ pub(crate) const REQUEST_BYTES_MAX: usize = 2 << 20;
 /// The size of the prefix of each gRPC message: one byte for the compression flag, and four
 /// bytes for the length.
 const PREFIX_BYTES: usize = 5;
+/// The buffer of a request has at most this many times the bytes that have arrived, whatever length
+/// the client announces. So the first frame of 16 KiB makes room for a value of 64 KiB.
+const GROWTH: usize = 5;
 
 /// The error type that the HTTP libraries use for bodies.
 pub(crate) type BodyError = Box<dyn std::error::Error + Send + Sync>;
@@ -38,14 +49,20 @@ where
     B::Error: Into<BodyError>,
 {
     let mut body = pin!(body);
-    // Start with an empty buffer. So memory usage grows with the bytes that arrive, not
-    // with the length that the client announces.
     let mut read = BytesMut::new();
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| Status::from_error(error.into()))?;
-        if let Some(part) = frame.data_ref() {
-            read.extend_from_slice(part);
+        let part = frame.into_data().unwrap_or_default();
+        let arrived = read.len() + part.len();
+        let length = length_of(if read.is_empty() { &part } else { &read })?;
+        let whole = PREFIX_BYTES + length.unwrap_or(0);
+        if read.is_empty() && arrived == whole && body.is_end_stream() {
+            return Ok(part.slice(PREFIX_BYTES..));
         }
+        if arrived > read.capacity() {
+            read.reserve(whole.clamp(arrived, arrived * GROWTH) - read.len());
+        }
+        read.extend_from_slice(&part);
         if length_of(&read)?.is_some_and(|length| read.len() > PREFIX_BYTES + length) {
             return Err(Status::internal("grpc: this method takes only one request"));
         }
@@ -85,56 +102,89 @@ pub(crate) fn too_long() -> Status {
     Status::resource_exhausted(why)
 }
 
-/// Creates the response with this message.
+/// Creates the response with this reply, when there is memory for it.
 ///
 /// # Errors
-/// An error for the client if the message is too long for gRPC's four-byte length field.
-pub(crate) fn response(message: &[u8]) -> Result<Response<Body>, Status> {
-    let length = u32::try_from(message.len()).map_err(|_| {
+/// An error for the client if its turn does not come, or if the message is too long for gRPC's
+/// four-byte length field.
+pub(crate) async fn response(
+    etcd: &Etcd,
+    method: &Method,
+    reply: impl Into<Reply>,
+) -> Result<Response<Body>, Status> {
+    let (reply, reads) = (reply.into(), method.access == Access::Read);
+    framed(
+        reply
+            .ready(etcd.budget(), etcd.consumer(), reads, PREFIX_BYTES)
+            .await?,
+    )
+}
+
+fn framed(mut reply: Ready) -> Result<Response<Body>, Status> {
+    let length = u32::try_from(reply.length).map_err(|_| {
         Status::resource_exhausted("dui: a response has at most 4 GiB: read less at once")
     })?;
-    let mut framed = Vec::with_capacity(PREFIX_BYTES + message.len());
-    framed.put_u8(0);
-    framed.put_u32(length);
-    framed.put_slice(message);
-    let mut response = Response::new(Body::new(Sent::Nothing(framed.into())));
+    reply.first[1..PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
+    let is_claimed = reply.claim.is_some();
+    let mut response = Response::new(Body::new(Unsent {
+        first: Some(reply.first.into()),
+        rest: reply.rest,
+        claim: reply.claim,
+        is_over: false,
+    }));
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
+    if is_claimed {
+        response.extensions_mut().insert(Claimed);
+    }
     Ok(response)
 }
 
-/// The body of a response, and how much of it was sent.
-enum Sent {
-    Nothing(Bytes),
-    Message,
-    Trailers,
+/// The body of a response: the message in pieces, and then the status.
+struct Unsent {
+    first: Option<Bytes>,
+    rest: Option<Responses>,
+    claim: Option<Arc<Claim>>,
+    is_over: bool,
 }
 
-impl HttpBody for Sent {
+impl HttpBody for Unsent {
     type Data = Bytes;
-    type Error = Infallible;
+    type Error = Status;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
-        _: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        let frame = match std::mem::replace(&mut *self, Self::Trailers) {
-            Self::Nothing(message) => {
-                *self = Self::Message;
-                Some(Frame::data(message))
-            }
-            Self::Message => {
-                let mut trailers = HeaderMap::with_capacity(1);
-                trailers.insert(Status::GRPC_STATUS, HeaderValue::from_static("0"));
-                Some(Frame::trailers(trailers))
-            }
-            Self::Trailers => None,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        if self.is_over {
+            return Poll::Ready(None);
+        }
+        let next = match (self.first.take(), &mut self.rest) {
+            (None, Some(rest)) => ready!(rest.poll_next_unpin(context)),
+            (first, _) => first.map(Ok),
         };
-        Poll::Ready(frame.map(Ok))
+        if let Some(Ok(piece)) = next {
+            return Poll::Ready(Some(Ok(Frame::data(held(piece, self.claim.clone())))));
+        }
+        self.is_over = true;
+        let mut trailers = HeaderMap::with_capacity(1);
+        if let Some(Err(status)) = next {
+            status.add_header(&mut trailers)?;
+        } else {
+            trailers.insert(Status::GRPC_STATUS, HeaderValue::from_static("0"));
+        }
+        Poll::Ready(Some(Ok(Frame::trailers(trailers))))
     }
 
     fn is_end_stream(&self) -> bool {
-        matches!(self, Self::Trailers)
+        self.is_over
+    }
+
+    /// The bytes that are in memory. With an exact size, hyper would send `content-length`.
+    fn size_hint(&self) -> SizeHint {
+        let mut hint = SizeHint::new();
+        hint.set_lower(self.first.as_ref().map_or(0, Bytes::len) as u64);
+        hint
     }
 }
 
@@ -142,7 +192,10 @@ impl HttpBody for Sent {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use futures_util::{StreamExt, stream};
+    use std::convert::Infallible;
+
+    use dui_node::Budget;
+    use futures_util::stream;
     use http_body_util::StreamBody;
     use tonic::Code;
 
@@ -185,7 +238,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_response_is_its_message_and_the_status() {
-        let (head, body) = response(b"abc").unwrap().into_parts();
+        let (reply, budget) = (Reply::from(Bytes::from("abc")), Budget::new(0));
+        let reply = reply.ready(&budget, None, true, PREFIX_BYTES).await;
+        let (head, body) = framed(reply.unwrap()).unwrap().into_parts();
         assert_eq!(head.headers[CONTENT_TYPE], "application/grpc");
         let body = body.collect().await.unwrap();
         assert_eq!(body.trailers().unwrap()["grpc-status"], "0");

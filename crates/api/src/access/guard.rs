@@ -145,13 +145,16 @@ impl Checked {
             return router.call(request).await;
         };
         let wants_body = request.method() != Method::HEAD;
-        let reads = match &call {
-            Some(call) => call.reads(),
-            None => request.method().is_safe(),
-        };
+        let reads = reads(call.as_ref(), &request);
         let response = match admitted {
             Ok(Passed { in_flight, .. }) => {
-                let response = router.call(request).await?;
+                let response = match call {
+                    // No route serves gRPC, so the router would only cost time.
+                    Some(call) if call.is_grpc() => Box::pin(etcd::handle(&app, call, request))
+                        .await
+                        .unwrap_or_else(IntoResponse::into_response),
+                    _ => router.call(request).await?,
+                };
                 in_flight.answered(response, reads)
             }
             Err(refusal) => refusal.into_response(),
@@ -170,6 +173,11 @@ impl Checked {
             false => response.map(|_| Body::empty()),
         })
     }
+}
+
+/// Whether a request changes nothing.
+fn reads(call: Option<&Call>, request: &Request) -> bool {
+    call.map_or_else(|| request.method().is_safe(), Call::reads)
 }
 
 /// Identifies the client of a request, or refuses the request. This function runs
@@ -192,11 +200,16 @@ fn admit(app: &App, call: Option<&Call>, request: &mut Request) -> Result<Passed
     let connection = request.extensions().get::<Connection>();
     let has_principal = client.is_some();
     let in_flight = match has_principal {
-        true => InFlight::new(app.handle().budget(), consumer, connection)?,
+        true => InFlight::new(
+            app.handle().budget(),
+            consumer,
+            connection,
+            reads(call, request),
+        )?,
         // Unauthenticated requests have a separate memory budget. Pass `None` for `connection`,
         // because the HTTP/2 code already limits how many of these requests are open on a
         // connection.
-        false => InFlight::new(app.tokenless(), consumer, None)?,
+        false => InFlight::new(app.tokenless(), consumer, None, false)?,
     };
     let extensions = request.extensions_mut();
     if let Some(client) = client {

@@ -352,10 +352,12 @@ async fn read_one(
         return Ok((StatusCode::NOT_MODIFIED, [(ETAG, etag)]).into_response());
     }
     let is_raw = octets::are_wanted(headers);
-    in_flight.answer_more(match is_raw {
-        true => found.value.len(),
-        false => convert::json_bytes(&found),
-    })?;
+    in_flight
+        .answer_more(match is_raw {
+            true => found.value.len(),
+            false => convert::json_bytes(&found),
+        })
+        .await?;
     let mut response = if is_raw {
         octets::answer(found.value, None)
     } else {

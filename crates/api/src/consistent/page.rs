@@ -57,7 +57,7 @@ pub(super) async fn page(
                 break;
             }
             let size = json_bytes(&kv);
-            in_flight.answer_more(size)?;
+            in_flight.answer_more(size).await?;
             bytes += size;
             range.key.clone_from(&kv.key);
             entries.push(entry(kv));

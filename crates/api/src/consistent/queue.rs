@@ -192,7 +192,9 @@ pub(super) async fn all(
     };
     let queues: Vec<Queue> = queues.into_iter().filter(is_wanted).collect();
     let places = queues.iter().flat_map(|queue| &queue.places);
-    in_flight.answer_more(places.map(|it| PLACE_BYTES + 2 * it.value.len()).sum())?;
+    in_flight
+        .answer_more(places.map(|it| PLACE_BYTES + 2 * it.value.len()).sum())
+        .await?;
     let now_ms = now_ms();
     let queues = queues.into_iter().map(|queue| shown(queue, now_ms));
     Ok(queues.collect())

@@ -223,7 +223,7 @@ fn operation(operation: TxnOperation) -> Result<RequestOp, Refusal> {
 fn result(OperationDone { outcome }: OperationDone, in_flight: &InFlight) -> TxnOperationResult {
     match outcome {
         Some(Outcome::Range(range)) => {
-            let _ = in_flight.answer_more(range.kvs.iter().map(json_bytes).sum());
+            let _ = in_flight.answer_now(range.kvs.iter().map(json_bytes).sum());
             TxnOperationResult {
                 entries: Some(range.kvs.into_iter().map(entry).collect()),
                 more: range.more,

@@ -194,7 +194,7 @@ pub(crate) async fn backup(
         );
         Refusal::new(Code::NoAnswer, detail)
     })?;
-    in_flight.answer_more(SENDING_BYTES)?;
+    in_flight.answer_more(SENDING_BYTES).await?;
     let permit = Permit::new(&app, client);
     let pieces = pieces.map(move |piece| match permit.is_revoked() {
         true => Err::<Bytes, Status>(EtcdProblem::WrongToken.status()),

@@ -1,4 +1,4 @@
-//! Answer: the body of a response from etcd's API. The body can be a stream.
+//! Answer: the body of a stream of responses from etcd's API.
 //!
 //! Each message is charged to the node's memory budget until the client has received it. A stream
 //! is closed when the server stops, or when the client's token is removed. The client then
@@ -28,7 +28,6 @@ pub(super) struct Answer {
     body: Body,
     protocol: Protocol,
     in_flight: Option<InFlight>,
-    is_stream: bool,
     /// Checks before each frame of a stream whether the client's token is still valid. The future
     /// in `Length::Stream` also checks the token, but it is polled only when the body waits for a
     /// frame. If the client reads slowly, the body never waits. So this additional check is needed.
@@ -39,8 +38,7 @@ pub(super) struct Answer {
 
 /// The state of a response body.
 enum Length {
-    /// So far, every frame of the body was ready immediately. Most responses stay in this state
-    /// until they end.
+    /// So far, every frame of the body was ready immediately.
     Short(Client),
     /// The response is a stream. It is closed when this future resolves.
     Stream(End),
@@ -73,21 +71,18 @@ impl Answer {
     ///
     /// - `in_flight`: charges the messages to the memory budget. Pass `None` if the client must get
     ///   every message, even when the budget is full.
-    /// - `is_stream`: true if the response is a stream, which can last for days.
     pub(super) fn new(
         body: Body,
         protocol: Protocol,
         in_flight: Option<InFlight>,
         client: Client,
         slots: Slots,
-        is_stream: bool,
     ) -> Self {
         Self {
             body,
             protocol,
             in_flight,
-            is_stream,
-            permit: is_stream.then(|| client.permit()).flatten(),
+            permit: client.permit(),
             length: Length::Short(client),
             _slots: slots,
         }
@@ -100,7 +95,7 @@ impl Answer {
             return Some(Ok(frame));
         };
         match frame.into_data() {
-            Ok(message) => match in_flight.message(message, self.is_stream) {
+            Ok(message) => match in_flight.message(message) {
                 Ok(message) => Some(Ok(Frame::data(message))),
                 Err(full) => self.end(&overloaded(full)),
             },

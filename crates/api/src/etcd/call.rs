@@ -16,6 +16,7 @@ use tonic::Status;
 use crate::exchange::refusal::Refusal;
 
 /// A request for etcd's API.
+#[derive(Clone, Copy)]
 pub(crate) struct Call {
     pub(super) protocol: Protocol,
     /// The role that the client needs.

@@ -30,22 +30,29 @@ const TURN_MAX: Duration = Duration::from_secs(10);
 
 /// Answers this request.
 pub(crate) async fn handle(
-    app: App,
+    app: &App,
     mut call: Call,
     request: Request,
 ) -> Result<Response, Refusal> {
-    let request = narrow(&mut call, request).await?;
+    let request = match may_narrow(&call, &request)? {
+        // This is rare, so its future must not enlarge that of every call.
+        true => Box::pin(narrow(&mut call, request)).await?,
+        false => request,
+    };
     let Call {
         protocol,
         access,
         length,
     } = call;
     let command = match needs(access) {
-        Some(needs) => needs.check(&app, &request)?,
+        Some(needs) => needs.check(app, &request)?,
         None => None,
     };
-    let principal = request.extensions().get::<Principal>().cloned();
-    let connection = request.extensions().get::<Connection>().cloned();
+    let client = (length != Length::Short).then(|| Client {
+        app: app.clone(),
+        principal: request.extensions().get::<Principal>().cloned(),
+        connection: request.extensions().get::<Connection>().cloned(),
+    });
     let in_flight = InFlight::of(request.extensions());
     let mut slots = Slots::default();
     if protocol == Protocol::Json
@@ -54,34 +61,26 @@ pub(crate) async fn handle(
     {
         slots.request = Some(turn(turns.clone()).await?);
     }
-    // `Etcd` needs the client's identity only for watches and logins. So pass the identity only if
-    // the call could be a watch or a login. A watch is never `Length::Short`, and a login always
-    // has `Access::Anyone`.
-    let for_caller = (length != Length::Short || access == Access::Anyone).then(|| {
+    // `Etcd` needs the client for its share of the memory, and the address for a login.
+    let consumer = in_flight.clone().and_then(InFlight::into_client);
+    let for_caller = (consumer.is_some() || access == Access::Anyone).then(|| {
         app.etcd().for_caller(Caller {
-            consumer: in_flight.clone().and_then(InFlight::into_client),
+            consumer,
             address: peer(&request),
         })
     });
     let etcd = for_caller.as_ref().unwrap_or_else(|| app.etcd());
-    let counted = in_flight.clone();
-    let is_stream = length == Length::Stream;
-    let request = request.map(|body| Received::new(body, protocol, counted, is_stream));
-    let client = Client {
-        app: app.clone(),
-        principal,
-        connection,
-    };
+    let request = request.map(|body| Received::new(body, call, in_flight.clone()));
     let answering = async {
         match protocol {
             Protocol::Grpc => etcd.grpc(request).await,
-            Protocol::Json => etcd.json(request).await,
+            Protocol::Json => Box::pin(etcd.json(request)).await,
         }
     };
-    let response = match length {
+    let response = match (length, &client) {
         // Cancel the request if the client disconnects. Otherwise the request could
         // later acquire a lock for a client that is gone.
-        Length::Long => tokio::select! {
+        (Length::Long, Some(client)) => tokio::select! {
             response = answering => response,
             why = client.clone().end() => match protocol {
                 Protocol::Grpc => why.into_http(),
@@ -93,9 +92,10 @@ pub(crate) async fn handle(
     if let Some(command) = command {
         command.ended(result(&response));
     }
-    if response.body().size_hint().exact().is_some() {
+    let is_stream = length == Length::Stream && response.body().size_hint().exact().is_none();
+    let Some(client) = client.filter(|_| is_stream) else {
         return Ok(response.map(Body::new));
-    }
+    };
     // The response is a stream. With HTTP/1.1, each stream occupies a connection. So a
     // stream of the JSON gateway counts towards the node's limit for open streams.
     if let (Protocol::Json, Some(in_flight)) = (protocol, &in_flight) {
@@ -106,23 +106,23 @@ pub(crate) async fn handle(
     // a very large one. So only responses to reads are charged to the memory budget.
     let in_flight = in_flight.filter(|_| call.reads());
     Ok(response.map(|body| {
-        let answer = Answer::new(body, protocol, in_flight, client, slots, is_stream);
+        let answer = Answer::new(body, protocol, in_flight, client, slots);
         Body::new(answer)
     }))
 }
 
-/// Lowers the required role to `read` if this particular request changes nothing. This check needs
-/// the request body. The body is read only if the client's role is too low for the method.
-async fn narrow(call: &mut Call, request: Request) -> Result<Request, Refusal> {
+/// Whether the client's role is too low for the method, but the request may change nothing.
+fn may_narrow(call: &Call, request: &Request) -> Result<bool, Refusal> {
     let Some(needs) = needs(call.access) else {
-        return Ok(request);
+        return Ok(false);
     };
     let is_allowed = client(request.extensions())?.role() >= needs.role();
-    // If a method is a write even with an empty body, it is a write with every body. In that case,
-    // the real body does not need to be read.
-    if is_allowed || !Etcd::only_reads(request.uri().path(), &Bytes::new()) {
-        return Ok(request);
-    }
+    // If a method is a write even with an empty body, it is a write with every body.
+    Ok(!is_allowed && Etcd::only_reads(request.uri().path(), &Bytes::new()))
+}
+
+/// Reads the body, and lowers the required role to `read` if this request changes nothing.
+async fn narrow(call: &mut Call, request: Request) -> Result<Request, Refusal> {
     let (head, body) = request.into_parts();
     let request = Request::from_parts(head.clone(), body);
     let sent = body::Body::from_request(request, &()).await?;

@@ -4,17 +4,23 @@
 //! budget, and must arrive at a minimum speed. Between two messages of a stream, the client may be
 //! silent for any length of time. If the method accepts only one message, the minimum speed applies
 //! until the body has ended.
+//!
+//! A large write waits its turn for all the memory that it announces, and flow control holds its
+//! client back meanwhile. Other calls can last long or come from anybody, so they must not make
+//! writes wait. They are counted as they arrive.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use axum::body::{Body, Bytes, HttpBody};
+use dui_etcd::Length;
 use hyper::body::{Frame, SizeHint};
 use tonic::Status;
 
-use super::call::Protocol;
+use super::call::{Call, Protocol};
 use crate::exchange::body::INTERVAL;
-use crate::exchange::in_flight::InFlight;
+use crate::exchange::in_flight::{BODY_BYTES_MAX, InFlight};
+use crate::exchange::refusal::Refusal;
 use crate::server::patience::Patience;
 
 /// The body of a request.
@@ -23,46 +29,53 @@ pub(super) struct Received {
     in_flight: Option<InFlight>,
     messages: Messages,
     is_stream: bool,
-    /// The length in bytes of the longest message so far. This much memory stays reserved in the
-    /// memory budget until the request ends.
-    longest: usize,
+    takes_turns: bool,
+    turn: Option<Turn>,
     /// How long the node waits for the rest of a message.
     patience: Patience,
 }
 
+/// Gives a frame back when there is memory for its message.
+type Turn = Pin<Box<dyn Future<Output = Result<Frame<Bytes>, Refusal>> + Send>>;
+
 impl Received {
-    /// Wraps a request body. `is_stream` is true if the client may send more messages later.
-    pub(super) fn new(
-        body: Body,
-        protocol: Protocol,
-        in_flight: Option<InFlight>,
-        is_stream: bool,
-    ) -> Self {
+    /// Wraps the body of a call.
+    pub(super) fn new(body: Body, call: Call, in_flight: Option<InFlight>) -> Self {
         Self {
             body,
             in_flight,
-            messages: Messages::new(protocol),
-            is_stream,
-            longest: 0,
+            messages: Messages::new(call.protocol),
+            is_stream: call.length == Length::Stream,
+            takes_turns: call.length == Length::Short && !call.reads(),
+            turn: None,
             patience: Patience::new(INTERVAL),
         }
     }
 
-    /// Charges a received chunk to the memory budget, and updates the timeout.
-    fn count(&mut self, part: &[u8]) -> Result<(), Status> {
+    /// Charges a frame to the memory budget, and updates the timeout. Returns `None` if the frame
+    /// has gone to `turn`.
+    fn count(&mut self, frame: Frame<Bytes>) -> Result<Option<Frame<Bytes>>, Refusal> {
+        let part = frame.data_ref().map_or(&[][..], |part| part);
         self.patience.pass(part.len());
         let length = self.messages.longest_with(part);
-        if length > self.longest {
-            if let Some(in_flight) = &self.in_flight {
-                let taken = in_flight.body(self.longest, length);
-                taken.map_err(|refusal| Status::unavailable(refusal.into_problem().detail))?;
-            }
-            self.longest = length;
-        }
         if !self.is_due() {
             self.patience.end();
         }
-        Ok(())
+        let Some(in_flight) = &self.in_flight else {
+            return Ok(Some(frame));
+        };
+        let missing = match self.messages {
+            Messages::Grpc { missing, .. } => missing,
+            Messages::Whole { .. } => self.body.size_hint().lower() as usize,
+        };
+        let announced = length + missing.min(BODY_BYTES_MAX);
+        if !(self.takes_turns && in_flight.needs_turn(announced)) {
+            return in_flight.body_now(length).map(|()| Some(frame));
+        }
+        let in_flight = in_flight.clone();
+        let turn = async move { in_flight.body(announced).await.map(|()| frame) };
+        self.turn = Some(Box::pin(turn));
+        Ok(None)
     }
 
     /// Whether the client must send more data now.
@@ -79,6 +92,16 @@ impl HttpBody for Received {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let refused = |refusal: Refusal| Status::unavailable(refusal.into_problem().detail);
+        if let Some(turn) = &mut self.turn {
+            let Poll::Ready(frame) = turn.as_mut().poll(context) else {
+                // The client is not to blame for this time.
+                self.patience.end();
+                return Poll::Pending;
+            };
+            self.turn = None;
+            return Poll::Ready(Some(frame.map_err(refused)));
+        }
         let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(context) else {
             if self.is_due() {
                 ready!(self.patience.poll_end(context));
@@ -89,18 +112,18 @@ impl HttpBody for Received {
             }
             return Poll::Pending;
         };
-        let counted = frame.map(|frame| {
-            let frame = frame.map_err(|error| Status::cancelled(error.to_string()))?;
-            if let Some(part) = frame.data_ref() {
-                self.count(part)?;
-            }
-            Ok(frame)
-        });
-        Poll::Ready(counted)
+        let Some(frame) = frame else {
+            return Poll::Ready(None);
+        };
+        let frame = frame.map_err(|error| Status::cancelled(error.to_string()))?;
+        match self.count(frame).map_err(refused)? {
+            Some(frame) => Poll::Ready(Some(Ok(frame))),
+            None => self.poll_frame(context),
+        }
     }
 
     fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
+        self.turn.is_none() && self.body.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
@@ -204,10 +227,15 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_a_stream_may_stay_open_behind_a_message() {
-        for is_stream in [false, true] {
+        for (length, is_stream) in [(Length::Short, false), (Length::Stream, true)] {
+            let call = Call {
+                protocol: Protocol::Grpc,
+                access: dui_etcd::Access::Read,
+                length,
+            };
             let message = Ok::<_, Infallible>(Bytes::from_static(b"\0\0\0\0\x01x"));
             let body = Body::from_stream(stream::iter([message]).chain(stream::pending()));
-            let mut body = Received::new(body, Protocol::Grpc, None, is_stream);
+            let mut body = Received::new(body, call, None);
             assert!(body.frame().await.unwrap().is_ok());
             let next = timeout(INTERVAL * 10, body.frame()).await;
             assert_eq!(next.is_err(), is_stream, "{next:?}");

@@ -1,6 +1,6 @@
 //! Body: receives the body of a request in parts.
 //!
-//! Each part is charged to the node's memory budget when it arrives. A body must arrive
+//! A large body is read when the node's memory budget has room for it. A body must arrive
 //! at a minimum [speed](Pace), and each route limits the size of the body.
 
 use std::time::Duration;
@@ -10,7 +10,7 @@ use axum::extract::{FromRequest, Request};
 use dui_client::Code;
 use dui_node::{Buffer, Pace};
 use http_body_util::BodyExt;
-use tokio::time::timeout_at;
+use tokio::time::{Instant, timeout_at};
 
 use crate::exchange::in_flight::{BODY_BYTES_MAX, InFlight};
 use crate::exchange::refusal::Refusal;
@@ -29,9 +29,17 @@ impl<S: Send + Sync> FromRequest<S> for Body {
         let in_flight = InFlight::of(request.extensions());
         let mut parts = Parts::of(request);
         let mut bytes = Buffer::default();
+        let announced = parts.body.size_hint().lower().min(parts.room as u64) as usize;
         while let Some(part) = parts.next().await? {
-            if let Some(in_flight) = &in_flight {
-                in_flight.body(bytes.len(), bytes.len() + part.len())?;
+            let length = announced.max(bytes.len() + part.len());
+            match &in_flight {
+                Some(in_flight) if in_flight.needs_turn(length) => {
+                    let began = Instant::now();
+                    in_flight.body(length).await?;
+                    parts.pace.excuse(began.elapsed());
+                }
+                Some(in_flight) => in_flight.body_now(length)?,
+                None => {}
             }
             bytes.push(&part);
         }
@@ -44,14 +52,17 @@ pub(crate) struct Parts {
     body: axum::body::Body,
     /// How many more bytes the route accepts.
     room: usize,
+    bytes_max: usize,
     pace: Pace,
 }
 
 impl Parts {
     pub(crate) fn of(request: Request) -> Self {
         let in_flight = request.extensions().get();
+        let bytes_max = in_flight.map_or(BODY_BYTES_MAX, InFlight::body_max);
         Self {
-            room: in_flight.map_or(BODY_BYTES_MAX, InFlight::body_max),
+            room: bytes_max,
+            bytes_max,
             body: request.into_body(),
             pace: Pace::new(INTERVAL),
         }
@@ -74,7 +85,8 @@ impl Parts {
                 // Ignore frames after the data (trailers).
                 Some(Ok(frame)) => {
                     if let Ok(part) = frame.into_data() {
-                        self.room = self.room.checked_sub(part.len()).ok_or_else(too_large)?;
+                        let room = self.room.checked_sub(part.len());
+                        self.room = room.ok_or_else(|| too_large(self.bytes_max))?;
                         self.pace.pass(part.len());
                         return Ok(Some(part));
                     }
@@ -89,7 +101,9 @@ impl Parts {
     }
 }
 
-fn too_large() -> Refusal {
-    let detail = "the body is larger than this route accepts: store large data elsewhere and send a reference to it";
+fn too_large(bytes_max: usize) -> Refusal {
+    let detail = format!(
+        "the body is larger than this route accepts ({bytes_max} bytes): store large data elsewhere and send a reference to it"
+    );
     Refusal::new(Code::BodyTooLarge, detail)
 }

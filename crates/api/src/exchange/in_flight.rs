@@ -1,8 +1,8 @@
 //! In flight: counts the memory of each request against the node's memory budget.
 //!
-//! The request body is counted when it arrives. The response is counted before it is created. Both
-//! stay counted until the client has received the response. The first bytes of the body and of the
-//! response are not counted. These bytes are called the *free allowance*. So a node with a full
+//! A large body waits its turn before it is read, and counts until the request is carried out. A
+//! large response waits its turn before it is created, and counts until the client has received it.
+//! Small bodies and responses are not counted: they fit the *free allowance*. So a node with a full
 //! budget can still answer small requests, and report its state.
 //!
 //! An HTTP/2 connection can have many open requests, and their allowances would add up. So if a
@@ -10,8 +10,8 @@
 //! a much smaller allowance.
 
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 
 use axum::body::{Body, Bytes, HttpBody};
@@ -20,7 +20,8 @@ use axum::http::Extensions;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use dui_client::Code;
-use dui_node::{Account, Budget, BudgetFull, Consumer};
+use dui_etcd::Claimed;
+use dui_node::{Account, Budget, BudgetFull, Claim, Consumer};
 use hyper::body::{Frame, SizeHint};
 
 use crate::exchange::refusal::Refusal;
@@ -38,6 +39,13 @@ pub(crate) const REQUEST_BYTES: usize = 4 << 10;
 /// request, this value replaces [`FREE_BYTES`].
 const INCLUDED_BYTES: usize = 512;
 
+/// The flow-control window of an HTTP/2 request: how much of its body can arrive while it waits.
+pub(crate) const STREAM_WINDOW: u32 = 256 << 10;
+
+/// A larger message of a stream counts as a large answer, if there is room among those. Smaller ones
+/// do not, because a stream may stall for days, and reads would wait behind it.
+const MESSAGE_BYTES_MAX: usize = 4 << 20;
+
 /// The default size limit for a request body. A route can set its own limit.
 pub(crate) const BODY_BYTES_MAX: usize = 2 << 20;
 
@@ -48,7 +56,13 @@ pub(crate) struct InFlight(Arc<Share>);
 
 #[derive(Debug)]
 struct Share {
+    budget: Budget,
+    /// Counts the request itself, and whatever cannot wait.
     account: Account,
+    large_body: OnceLock<Claim>,
+    large_answer: OnceLock<Arc<Claim>>,
+    /// How much of the body is counted or free, in bytes.
+    body: AtomicUsize,
     /// How many bytes are not charged to the memory budget. The request body and the response each
     /// have this allowance.
     free: usize,
@@ -60,19 +74,28 @@ struct Share {
 
 impl InFlight {
     /// Counts a request that has just arrived. `client` is the client whose limits
-    /// apply.
+    /// apply. `reads` tells that the request changes nothing.
     pub(crate) fn new(
         budget: &Budget,
         client: Option<Consumer>,
         connection: Option<&Connection>,
+        reads: bool,
     ) -> Result<Self, Refusal> {
         let is_beside_others = connection.is_some_and(|connection| connection.is_beside_others);
+        let free = match is_beside_others {
+            true => INCLUDED_BYTES,
+            false => FREE_BYTES,
+        };
         let in_flight = Self(Arc::new(Share {
-            account: budget.request(client),
-            free: match is_beside_others {
-                true => INCLUDED_BYTES,
-                false => FREE_BYTES,
+            budget: budget.clone(),
+            account: match reads {
+                true => budget.yielding(client),
+                false => budget.request(client),
             },
+            large_body: OnceLock::new(),
+            large_answer: OnceLock::new(),
+            body: AtomicUsize::new(free),
+            free,
             answer: AtomicUsize::new(0),
             body_max: AtomicUsize::new(BODY_BYTES_MAX),
         }));
@@ -90,6 +113,10 @@ impl InFlight {
 
     /// The client whose limits apply. `None` if no per-client limits apply.
     pub(crate) fn into_client(self) -> Option<Consumer> {
+        self.client()
+    }
+
+    fn client(&self) -> Option<Consumer> {
         self.0.account.consumer().cloned()
     }
 
@@ -108,62 +135,110 @@ impl InFlight {
         self.0.account.take(bytes).map_err(overloaded)
     }
 
-    /// Reserves more memory for a request body that has grown from `counted` to `length` bytes.
-    pub(crate) fn body(&self, counted: usize, length: usize) -> Result<(), Refusal> {
-        let counted = counted.max(self.0.free);
-        if length > counted {
-            self.take(length - counted)?;
+    /// Reserves memory for a body that has grown to `length` bytes, or refuses it at once.
+    pub(crate) fn body_now(&self, length: usize) -> Result<(), Refusal> {
+        match self.body_growth(length) {
+            0 => Ok(()),
+            more => self.take(more),
         }
-        Ok(())
+    }
+
+    /// Whether a body of `length` bytes is large, and has not had its turn yet.
+    pub(crate) fn needs_turn(&self, length: usize) -> bool {
+        length > FREE_BYTES.max(self.0.body.load(Ordering::Relaxed))
+    }
+
+    /// Waits until there is memory for a body of `length` bytes.
+    pub(crate) async fn body(&self, length: usize) -> Result<(), Refusal> {
+        if !self.needs_turn(length) {
+            return self.body_now(length);
+        }
+        let Share {
+            budget,
+            large_body,
+            free,
+            ..
+        } = &*self.0;
+        let claim = large_body.get_or_init(|| budget.writing(self.client()));
+        // The limit on connections bounds what their first requests hold.
+        let unread = match *free {
+            FREE_BYTES => 0,
+            _ => length.min(STREAM_WINDOW as usize),
+        };
+        let turn = budget.turn(claim, self.body_growth(length), unread);
+        turn.await.map_err(overloaded)
+    }
+
+    fn body_growth(&self, length: usize) -> usize {
+        length.saturating_sub(self.0.body.fetch_max(length, Ordering::Relaxed))
     }
 
     /// Reserves memory for the next message of a stream. The reservation ends when the client has
     /// received the message.
     ///
-    /// Set `lasts` for a long-lived stream, such as a watch. Small messages of such a stream need
-    /// no reservation. So the stream stays open even if the memory budget is used up.
-    pub(crate) fn message(&self, bytes: Bytes, lasts: bool) -> Result<Bytes, BudgetFull> {
-        if bytes.len() <= if lasts { FREE_BYTES } else { self.0.free } {
+    /// Small messages need no reservation. So a watch stays open even if the budget is used up.
+    pub(crate) fn message(&self, bytes: Bytes) -> Result<Bytes, BudgetFull> {
+        if bytes.len() <= FREE_BYTES {
             return Ok(bytes);
+        }
+        if bytes.len() > MESSAGE_BYTES_MAX {
+            let claim = self.0.budget.reading(self.client());
+            if claim.try_turn(bytes.len()) {
+                return Ok(held(bytes, claim));
+            }
         }
         let account = self.0.account.another();
         account.take(bytes.len())?;
         Ok(held(bytes, account))
     }
 
-    /// Reserves `bytes` additional bytes of the memory budget for the response.
-    pub(crate) fn answer_more(&self, bytes: usize) -> Result<(), Refusal> {
-        self.answer(self.0.answer.load(Ordering::Relaxed) + bytes)
+    /// Waits until there is memory for `bytes` additional bytes of the response.
+    pub(crate) async fn answer_more(&self, bytes: usize) -> Result<(), Refusal> {
+        let total = self.0.answer.load(Ordering::Relaxed) + bytes;
+        if total <= FREE_BYTES {
+            return self.answer_now(total);
+        }
+        let turn = self.0.budget.turn(self.large_answer(), bytes, 0);
+        turn.await.map_err(overloaded)?;
+        self.0.answer.store(total, Ordering::Relaxed);
+        Ok(())
     }
 
-    /// Makes sure that enough memory is reserved for a response with this total size.
-    fn answer(&self, bytes: usize) -> Result<(), Refusal> {
-        let room = self.0.answer.load(Ordering::Relaxed).max(self.0.free);
-        if bytes > room {
-            self.take(bytes - room)?;
+    /// Reserves memory for a response with this total size, or refuses it at once.
+    pub(crate) fn answer_now(&self, total: usize) -> Result<(), Refusal> {
+        let counted = self.0.answer.load(Ordering::Relaxed).max(self.0.free);
+        let more = total.saturating_sub(counted);
+        if more > 0 && (total <= FREE_BYTES || !self.large_answer().try_turn(more)) {
+            self.take(more)?;
         }
-        self.0.answer.fetch_max(bytes, Ordering::Relaxed);
+        self.0.answer.fetch_max(total, Ordering::Relaxed);
         Ok(())
+    }
+
+    fn large_answer(&self) -> &Claim {
+        let claim = || Arc::new(self.0.budget.reading(self.client()));
+        self.0.large_answer.get_or_init(claim)
     }
 
     /// Counts the size of the response against the memory budget. If the budget is full and the
     /// request is read-only (`reads`), returns a refusal instead of the response.
     pub(crate) fn answered(self, response: Response, reads: bool) -> Response {
-        // Skip a streamed response, because its size is not known. The messages of a stream are
-        // charged one by one.
-        if let Some(bytes) = response.body().size_hint().exact() {
-            match self.answer(usize::try_from(bytes).unwrap_or(usize::MAX)) {
+        // A stream has the size 0 here. Its messages are charged one by one.
+        if response.extensions().get::<Claimed>().is_none() {
+            let bytes = response.body().size_hint().lower();
+            match self.answer_now(usize::try_from(bytes).unwrap_or(usize::MAX)) {
                 Err(refusal) if reads => return refusal.into_response(),
                 // If the request was a write, the write has already been executed. So the client
                 // must get the response even if the memory budget is full.
                 Ok(()) | Err(_) => {}
             }
         }
-        if self.0.account.is_empty() {
+        let claim = self.0.large_answer.get().cloned();
+        if self.0.account.is_empty() && claim.is_none() {
             return response;
         }
-        let account = self.0.account.clone();
-        response.map(|body| Body::new(Counted { body, account }))
+        let memory = (self.0.account.clone(), claim);
+        response.map(|body| Body::new(Counted { body, memory }))
     }
 }
 
@@ -188,23 +263,23 @@ impl<S: Send + Sync> FromRequestParts<S> for InFlight {
 /// A response body that keeps its memory reserved until the client has received all bytes.
 struct Counted {
     body: Body,
-    account: Account,
+    memory: (Account, Option<Arc<Claim>>),
 }
 
 /// Bytes that keep their memory reserved until they are written to the socket.
-struct Waiting {
+struct Waiting<Memory> {
     bytes: Bytes,
-    _account: Account,
+    _memory: Memory,
 }
 
-fn held(bytes: Bytes, account: Account) -> Bytes {
+fn held(bytes: Bytes, memory: impl Send + 'static) -> Bytes {
     Bytes::from_owner(Waiting {
         bytes,
-        _account: account,
+        _memory: memory,
     })
 }
 
-impl AsRef<[u8]> for Waiting {
+impl<Memory> AsRef<[u8]> for Waiting<Memory> {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
@@ -219,7 +294,7 @@ impl HttpBody for Counted {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
         let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
-        let counted = |bytes| held(bytes, self.account.clone());
+        let counted = |bytes| held(bytes, self.memory.clone());
         Poll::Ready(frame.map(|frame| frame.map(|frame| frame.map_data(counted))))
     }
 

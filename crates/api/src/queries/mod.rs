@@ -93,7 +93,7 @@ pub(crate) async fn query(
     let answers = app.handle().query(asked, name, payload.into_vec(), time);
     let answers = answers.await?;
     let bytes = |answer: &Answer| answer.payload.as_ref().map_or(0, Vec::len) + ANSWER_BYTES;
-    in_flight.answer_more(answers.iter().map(bytes).sum())?;
+    in_flight.answer_now(answers.iter().map(bytes).sum())?;
     Ok(Json(result(answers, &members)))
 }
 

@@ -97,7 +97,7 @@ pub(crate) async fn batch(
     // Reserve memory for the results before the writes are executed. After a write is stored, the
     // client must get its result, even if the memory budget is full.
     let keys = operations.iter().map(|it| text_bytes(&it.key));
-    in_flight.answer_more(count * WRITTEN_BYTES + keys.sum::<usize>())?;
+    in_flight.answer_now(count * WRITTEN_BYTES + keys.sum::<usize>())?;
 
     let mut results: Vec<Outcome> = Vec::with_capacity(count);
     results.resize_with(count, Outcome::default);
@@ -139,7 +139,7 @@ pub(crate) async fn batch(
         for ((index, key), found) in read.into_iter().zip(found) {
             results[index] = match within_limit(&key, found, &mut bytes) {
                 Err(refusal) => failed(refusal),
-                Ok(found) => match in_flight.answer_more(json_bytes(&found.entry)) {
+                Ok(found) => match in_flight.answer_more(json_bytes(&found.entry)).await {
                     Ok(()) => Outcome {
                         status: 200,
                         entry: Some(found),

@@ -251,10 +251,12 @@ async fn read_one(app: &App, key: EntryKey, headers: &HeaderMap, in_flight: &InF
         return Ok((StatusCode::NOT_MODIFIED, [(ETAG, etag)]).into_response());
     }
     let is_raw = octets::are_wanted(headers);
-    in_flight.answer_more(match is_raw {
-        true => found.entry.value().len(),
-        false => entry_json::json_bytes(&found.entry),
-    })?;
+    in_flight
+        .answer_more(match is_raw {
+            true => found.entry.value().len(),
+            false => entry_json::json_bytes(&found.entry),
+        })
+        .await?;
     let mut response = if is_raw {
         octets::answer(found.entry.value().to_vec(), found.entry.content_type())
     } else {

@@ -66,7 +66,9 @@ pub(crate) async fn page(
     });
     let taken = fits.count();
     let entries = &page.entries[..taken];
-    in_flight.answer_more(entries.iter().map(json_bytes).sum())?;
+    in_flight
+        .answer_more(entries.iter().map(json_bytes).sum())
+        .await?;
     let cursor = (taken < page.entries.len()).then(|| {
         let after = entries.last().map(|entry| entry.key().to_owned());
         let after = after.unwrap_or_default();

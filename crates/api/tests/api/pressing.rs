@@ -1,7 +1,7 @@
 //! Pressing: tests that a misbehaving client does not affect other clients. Such a
 //! client stalls in the middle of a request, does not read, or sends too much.
 
-use dui_client::{Batch, Code, Operation, WriteOptions};
+use dui_client::{Batch, Operation, WriteOptions};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -40,23 +40,28 @@ fn put(key: &str, length: usize, sent: usize) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn what_is_sent_by_halves_leaves_no_room_until_it_is_given_up() {
+async fn what_is_sent_by_halves_makes_others_wait_until_it_is_given_up() {
     let ann = small(2 * MIB).await;
     let budget = ann.node.handle().budget().clone();
     let half = saying(&ann, &put("half", MIB, MIB - 1)).await;
     eventually("it counts", async || budget.used() > MIB / 2).await;
-    let refused = answer(saying(&ann, &put("late", MIB, MIB)).await).await;
-    assert!(refused.starts_with("HTTP/1.1 503"), "{refused}");
-    for word in ["overloaded", "retry-after: 1", "--request-memory"] {
-        assert!(refused.contains(word), "{word}: {refused}");
-    }
+    let mut late = saying(&ann, &put("late", MIB, 20_000)).await;
     // Small requests are still served, although the budget has no room for a large one.
     let options = WriteOptions::default();
     ann.client.put("small", "value", &options).await.unwrap();
+    assert!(budget.used() <= MIB, "the late one has got no memory");
     drop(half);
-    eventually("it is given back", async || budget.used() == 0).await;
-    let taken = answer(saying(&ann, &put("late", MIB, MIB)).await).await;
+    late.write_all(&vec![b'v'; MIB - 20_000]).await.unwrap();
+    let taken = answer(late).await;
     assert!(taken.starts_with("HTTP/1.1 201"), "{taken}");
+    eventually("it is given back", async || budget.used() == 0).await;
+}
+
+#[tokio::test]
+async fn a_body_that_is_too_large_is_told_the_limit() {
+    let ann = small(MIB).await;
+    let refused = answer(saying(&ann, &put("large", MIB + 1, MIB + 1)).await).await;
+    assert!(refused.contains("accepts (1048576 bytes)"), "{refused}");
 }
 
 #[tokio::test]
@@ -90,9 +95,14 @@ async fn an_answer_that_nobody_reads_counts_until_the_client_is_gone() {
     let unread = saying(&ann, &[head.into_bytes(), batch].concat()).await;
     eventually("it counts", async || budget.used() > 15 * MIB).await;
     let operations = vec![Operation::get("large"); 4];
-    let refused = ann.client.batch(operations, &options).await.unwrap_err();
-    assert!(refused.is(Code::Overloaded), "{refused:?}");
+    let mut waiting = Box::pin(ann.client.batch(operations, &options));
+    tokio::select! {
+        biased;
+        early = &mut waiting => panic!("it has not waited: {:?}", early.err()),
+        written = ann.client.put("other", vec![b'v'; MIB], &options) => written.unwrap(),
+    };
     drop(unread);
+    assert!(waiting.await.unwrap().iter().all(|it| it.status == 200));
     eventually("it is given back", async || budget.used() == 0).await;
 }
 

@@ -175,9 +175,9 @@ settings! {
          ahead, the node writes no shared entries and publishes no events. A wrong clock can \
          shorten a ttl by at most this duration.";
     "request-memory" request_memory: Size = "64MiB", "SIZE",
-        "Memory limit for all requests and responses in progress. Requests from clients and from \
-         other nodes share this limit. A request that would exceed the limit gets status 503. The \
-         limit does not apply to a request if no other request is in progress.";
+        "Memory for the requests and responses in progress. Large responses can use half of this \
+         size, and large writes a quarter; further ones wait. Open requests and requests from \
+         other nodes can use this size besides; further client requests get status 503.";
     "key-file" key_file: Option<PathBuf> = "", "FILE",
         "File with the cluster keys, one base64 key per line. The node encrypts with the first \
          key, and can decrypt with every key. A running node reloads the file when the file \

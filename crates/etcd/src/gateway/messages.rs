@@ -8,10 +8,11 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 use prost::Message;
-use prost_reflect::{DeserializeOptions, DynamicMessage, MessageDescriptor, SerializeOptions};
-use serde_json::{Deserializer, Serializer};
+use prost_reflect::{DeserializeOptions, DynamicMessage, MessageDescriptor};
+use serde_json::Deserializer;
 use tonic::Status;
 
+use super::writer::Writer;
 use super::{descriptors, shapes};
 use crate::error::refused;
 
@@ -20,12 +21,11 @@ use crate::error::refused;
 const ITEMS_MAX: usize = 8_192;
 
 const READ: DeserializeOptions = DeserializeOptions::new().deny_unknown_fields(false);
-const WRITE: SerializeOptions = SerializeOptions::new().use_proto_field_name(true);
 
 /// The message types of a method's request and response.
 pub(super) struct Types {
     request: MessageDescriptor,
-    response: MessageDescriptor,
+    response: &'static str,
 }
 
 impl Types {
@@ -35,7 +35,7 @@ impl Types {
             let (request, response) = shapes::of(path.rsplit_once('/')?.1)?;
             Some(Self {
                 request: descriptors::of(request)?,
-                response: descriptors::of(response)?,
+                response,
             })
         };
         found().ok_or_else(|| Status::internal(format!("{path} has no messages in JSON")))
@@ -61,24 +61,15 @@ impl Types {
         Ok(requests)
     }
 
-    /// Converts a response to JSON.
-    pub(super) fn response(&self, response: Bytes) -> Result<Bytes, Status> {
-        self.write(response, Vec::new()).map(Bytes::from)
+    /// Begins to convert a response of `length` bytes to JSON.
+    pub(super) fn writer(&self, length: usize) -> Writer {
+        Writer::new(self.response, length)
     }
 
     /// Converts a response to one line of a stream.
     pub(super) fn line(&self, response: Bytes) -> Result<Bytes, Status> {
-        let mut line = self.write(response, br#"{"result":"#.to_vec())?;
-        line.extend_from_slice(b"}\n");
-        Ok(line.into())
-    }
-
-    fn write(&self, response: Bytes, mut to: Vec<u8>) -> Result<Vec<u8>, Status> {
-        let response = DynamicMessage::decode(self.response.clone(), response);
-        let response = response.map_err(|error| Status::internal(error.to_string()))?;
-        let written = response.serialize_with_options(&mut Serializer::new(&mut to), &WRITE);
-        written.map_err(|error| Status::internal(error.to_string()))?;
-        Ok(to)
+        let json = self.writer(response.len()).write(&response)?;
+        Ok([br#"{"result":"#, &json[..], b"}\n"].concat().into())
     }
 }
 
@@ -227,9 +218,36 @@ mod tests {
         assert_eq!(requests("/etcdserverpb.Watch/Watch", json), expected);
     }
 
-    fn json(path: &str, response: impl Into<Bytes>) -> String {
-        let json = Types::of(path).unwrap().response(response.into()).unwrap();
-        String::from_utf8(json.into()).unwrap()
+    /// Converts a response, which must give the same JSON however it is cut.
+    fn json(path: &str, response: Vec<u8>) -> String {
+        let in_pieces = |size| {
+            let mut writer = Types::of(path).unwrap().writer(response.len());
+            let json = response
+                .chunks(size)
+                .flat_map(|it| writer.write(it).unwrap());
+            String::from_utf8(json.collect()).unwrap()
+        };
+        for size in 2..=response.len() {
+            assert_eq!(in_pieces(size), in_pieces(1), "{size}");
+        }
+        in_pieces(1)
+    }
+
+    #[test]
+    fn unknown_fields_are_left_out_and_a_malformed_response_is_an_error() {
+        let range = "/etcdserverpb.KV/Range";
+        let response = b"\x12\x07\x0a\x05hello\x7a\x02ab\x12\0\x70\x80\x01\x20\x80\x01";
+        let expected = r#"{"kvs":[{"key":"aGVsbG8="},{}],"count":"128"}"#;
+        assert_eq!(json(range, response.into()), expected);
+        for bad in [
+            &b"\x12\x05a"[..],
+            b"\x12\x01\x0a\0",
+            b"\x20\x80",
+            b"\x15abcd",
+        ] {
+            let mut writer = Types::of(range).unwrap().writer(bad.len());
+            assert!(writer.write(bad).is_err(), "{bad:?}");
+        }
     }
 
     fn apply(store: &mut Store, change: Change) -> Response {

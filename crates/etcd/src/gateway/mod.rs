@@ -9,6 +9,7 @@ mod messages;
 mod pages;
 mod refusal;
 mod shapes;
+mod writer;
 
 use std::convert::Infallible;
 use std::future::ready;
@@ -29,8 +30,10 @@ use crate::calls::Origin;
 use crate::codec::{Requests, Responses, decode};
 use crate::error::Problem;
 use crate::kv;
+use crate::memory::held;
 use crate::methods::{self, Access, Found, Handler, Length};
-use crate::service::{Etcd, apart};
+use crate::reply::{Claimed, Ready, Reply};
+use crate::service::Etcd;
 use crate::unary::{BodyError, REQUEST_BYTES_MAX};
 
 /// The maximum size of a JSON request. It is a third larger than the limit for gRPC,
@@ -38,9 +41,6 @@ use crate::unary::{BodyError, REQUEST_BYTES_MAX};
 const JSON_BYTES_MAX: usize = REQUEST_BYTES_MAX * 4 / 3;
 /// The size of the prefix that gRPC puts before each message.
 const FRAME_BYTES: usize = 5;
-/// The current thread converts a response to JSON if the response has at most this many bytes.
-/// Another thread converts larger responses.
-const BYTES_HERE_MAX: usize = 64 << 10;
 /// The gateway's name for the gRPC header `hasleader`.
 const WANTS_LEADER: &str = "grpc-metadata-hasleader";
 
@@ -115,21 +115,26 @@ impl Etcd {
         B::Error: Into<BodyError> + Send,
     {
         let method = found.method()?;
+        let types = Types::of(method.path)?;
+        let body = Limited::new(body, JSON_BYTES_MAX).collect().await;
+        let body = body.map_err(|error| match error.downcast::<Status>() {
+            Ok(status) => *status,
+            Err(error) => Status::invalid_argument(format!(
+                "{error}: a request has at most {JSON_BYTES_MAX} bytes"
+            )),
+        })?;
         if wants_leader && !self.has_leader().await {
             return Err(Problem::NoLeader.status());
         }
-        let types = Types::of(method.path)?;
-        let body = Limited::new(body, JSON_BYTES_MAX).collect().await;
-        let body = body.map_err(|error| Status::invalid_argument(error.to_string()))?;
         let mut requests = types.requests(&body.to_bytes())?.into_iter();
         if let Handler::Unary(_) | Handler::Long(_) = method.handler {
             let request = requests.next().unwrap_or_default();
-            let response = self.call(method, request, Origin::Client).await?;
-            let response = match response.len() > BYTES_HERE_MAX {
-                true => apart(move || types.response(response)).await??,
-                false => types.response(response)?,
-            };
-            return Ok(json(StatusCode::OK, response));
+            let reply = Reply::from(self.call(method, request, Origin::Client).await?);
+            let reads = method.access == Access::Read;
+            let reply = reply
+                .ready(self.budget(), self.consumer(), reads, 0)
+                .await?;
+            return document(&types, reply);
         }
         let mut all: Requests = Box::pin(stream::iter(requests.map(Ok::<_, Status>)));
         if let Handler::Stream(_) = method.handler {
@@ -164,6 +169,32 @@ fn only_reads(path: &str, body: &Bytes) -> Result<bool, Status> {
 /// The response for an error, in the same format as in etcd's gateway.
 pub fn in_json(error: &Status) -> Response<Body> {
     json(http_status(error.code()), refusal::body(error))
+}
+
+/// Creates the response of a unary call. An error after the first piece aborts the body.
+fn document(types: &Types, reply: Ready) -> Result<Response<Body>, Status> {
+    let Ready {
+        length,
+        first,
+        rest,
+        claim,
+    } = reply;
+    let mut writer = types.writer(length);
+    let first = held(writer.write(&first)?, claim.clone());
+    let mut response = json(StatusCode::OK, first.clone());
+    if let Some(claim) = &claim {
+        claim.force(first.len().saturating_sub(length));
+        response.extensions_mut().insert(Claimed);
+    }
+    if let Some(rest) = rest {
+        let rest =
+            rest.map(move |piece| Ok::<_, Status>(held(writer.write(&piece?)?, claim.clone())));
+        let frames = stream::iter([Ok(first)])
+            .chain(rest)
+            .map(|it| it.map(Frame::data));
+        *response.body_mut() = Body::new(StreamBody::new(frames));
+    }
+    Ok(response)
 }
 
 /// Creates a streaming response with one line for each message. If an error occurs, the

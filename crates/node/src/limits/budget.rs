@@ -27,7 +27,7 @@ use crate::limits::shares::{Consumer, Full, Shares};
 
 /// The longest wait for a turn, for clients without a deadline of their own. A stalled transfer is
 /// ended sooner, so those who wait behind it are served.
-const TURN_MAX: Duration = Duration::from_secs(90);
+const TURN_MAX: Duration = Duration::from_secs(45);
 /// How many long passes over the consistent entries run at a time.
 const PASSES_MAX: usize = 4;
 
@@ -125,7 +125,7 @@ impl Budget {
     /// for waiting. Safe to cancel.
     ///
     /// # Errors
-    /// [`BudgetFull`], if there is no memory even for waiting, or after 90 s.
+    /// [`BudgetFull`], if there is no memory even for waiting, or after 45 s.
     pub async fn turn(
         &self,
         claim: &Claim,

@@ -40,6 +40,11 @@ impl Pace {
         }
     }
 
+    /// Extends the interval by a time in which this node has held up the transfer.
+    pub fn excuse(&mut self, time: Duration) {
+        self.ends += time;
+    }
+
     /// The end of the current interval. If this time passes, the transfer is too slow.
     pub fn deadline(&self) -> Instant {
         self.ends
