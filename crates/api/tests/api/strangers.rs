@@ -69,6 +69,14 @@ impl Stranger {
     /// Sends a GET, or a gRPC call with this body. If `ends` is false, the request stream
     /// stays open.
     async fn ask(&mut self, path: &str, body: Option<&[u8]>, ends: bool) {
+        let request = self.request(path, body, ends);
+        // Ignore a write error. If the node has closed the connection, the next read
+        // detects it.
+        let _ = self.socket.write_all(&request).await;
+    }
+
+    /// The frames that [`Self::ask`] sends.
+    fn request(&mut self, path: &str, body: Option<&[u8]>, ends: bool) -> Vec<u8> {
         let (method, content_type) = match body {
             Some(_) => ("POST", "application/grpc"),
             None => ("GET", "text/plain"),
@@ -94,9 +102,7 @@ impl Stranger {
         for part in body.unwrap_or_default().chunks(16 << 10) {
             request.extend(frame(DATA, end, stream, part));
         }
-        // Ignore a write error. If the node has closed the connection, the next read
-        // detects it.
-        let _ = self.socket.write_all(&request).await;
+        request
     }
 
     /// Reads until a frame of this kind arrives. Returns `false` if the node has
@@ -205,4 +211,42 @@ async fn the_health_port_has_few_open_requests_on_a_connection() {
     }
     stranger.ask("/metrics", None, true).await;
     assert!(stranger.hears(RESET).await);
+}
+
+#[tokio::test]
+async fn a_known_client_that_cancels_many_calls_at_once_keeps_its_connection() {
+    const CANCEL: [u8; 4] = [0, 0, 0, 8];
+    let ann = TestNode::start("ann", &[]).await;
+    let mut client = Stranger::connect(ann.settings.client_address, 255).await;
+    for _ in 0..10 {
+        let mut round = Vec::new();
+        for _ in 0..200 {
+            let stream = client.next_stream;
+            round.extend(client.request("/etcdserverpb.KV/Range", Some(&[0; 5]), true));
+            round.extend(frame(RESET, 0, stream, &CANCEL));
+        }
+        client.socket.write_all(&round).await.unwrap();
+        assert!(client.is_open().await);
+    }
+}
+
+#[tokio::test]
+async fn a_known_client_that_fills_its_window_with_renewals_keeps_its_connection() {
+    const RENEWAL: &[u8] = b"\0\0\0\0\x02\x08\x01";
+    let ann = TestNode::start("ann", &[]).await;
+    let mut client = Stranger::connect(ann.settings.client_address, 0).await;
+    // The node's window applies when the client has acknowledged the node's settings.
+    assert!(client.hears(SETTINGS).await);
+    client
+        .socket
+        .write_all(&frame(SETTINGS, 1, 0, &[]))
+        .await
+        .unwrap();
+    client
+        .ask("/etcdserverpb.Lease/LeaseKeepAlive", Some(RENEWAL), false)
+        .await;
+    assert!(client.hears(HEADERS).await);
+    let renewals = frame(DATA, 0, 1, RENEWAL).repeat(37_000);
+    client.socket.write_all(&renewals).await.unwrap();
+    assert!(client.is_open().await);
 }

@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use axum::body::{Body, Bytes};
 use axum::extract::Request;
+use dui_etcd::Claimed;
 use dui_node::Consumer;
 use hyper::body::Incoming;
 use hyper::rt::Executor;
@@ -29,6 +30,8 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use crate::app::App;
+use crate::exchange::in_flight::STREAM_WINDOW;
 use crate::server::connection::Connection;
 use crate::server::session::Session;
 use crate::server::socket::HEAD_BYTES_MAX;
@@ -38,11 +41,12 @@ use socket::Socket;
 use strangers::Strangers;
 use streams::{Answer, Streams};
 
-/// The flow-control windows: how many bytes a client can send before it must wait for the node to
-/// read them. `STREAM_WINDOW` applies to one request, and `CONNECTION_WINDOW` applies to all
-/// requests of a connection together.
-const STREAM_WINDOW: u32 = 1 << 20;
-const CONNECTION_WINDOW: u32 = 4 << 20;
+/// The flow-control window of a connection on a port that reads no bodies.
+const CONNECTION_WINDOW_MIN: u32 = 4 << 20;
+/// How many requests a client can cancel before the node has seen them. h2 closes the connection
+/// above this number, and its default is 20. Such a request costs no more than one that is not
+/// cancelled, and `socket` reads only a little at a time from a client without a token.
+const CANCELLED_MAX: usize = 100_000;
 
 /// How often the node sends a ping if the client is silent.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
@@ -73,6 +77,10 @@ pub(crate) async fn serve(stream: Stream, begun: Bytes, session: Session) -> hyp
     };
     let opening = streams.clone();
     let only_strangers = !keep_alive || port.is_health();
+    let window = match only_strangers {
+        true => CONNECTION_WINDOW_MIN,
+        false => connection_window(routes.app.as_ref()),
+    };
     let service = service_fn(move |request: Request<Incoming>| {
         let connection = Connection {
             is_beside_others: opening.is_busy(),
@@ -89,14 +97,18 @@ pub(crate) async fn serve(stream: Stream, begun: Bytes, session: Session) -> hyp
         };
         async move {
             let answer = checked.answer().await;
-            answer.map(|answer| answer.map(|body| Answer::new(body, stream)))
+            answer.map(|answer| {
+                let is_finite = answer.extensions().get::<Claimed>().is_some();
+                answer.map(|body| Answer::new(body, stream).watched_if(is_finite))
+            })
         }
     });
     let requests = Arc::<Mutex<JoinSet<()>>>::default();
     let http = http2::Builder::new(Requests(Arc::downgrade(&requests)))
         .timer(TokioTimer::new())
         .initial_stream_window_size(STREAM_WINDOW)
-        .initial_connection_window_size(CONNECTION_WINDOW)
+        .initial_connection_window_size(window)
+        .max_pending_accept_reset_streams(CANCELLED_MAX)
         .max_concurrent_streams(port.streams_max())
         .max_header_list_size(HEAD_BYTES_MAX as u32)
         .keep_alive_interval(PING_INTERVAL)
@@ -117,6 +129,18 @@ pub(crate) async fn serve(stream: Stream, begun: Bytes, session: Session) -> hyp
     }
     http.as_mut().graceful_shutdown();
     http.await
+}
+
+/// The flow-control window for all requests of a connection. The windows of the streams do the
+/// limiting, and this one must stay out of their way:
+///
+/// - Requests that wait their turn leave their bodies unread. If these filled the window, the
+///   requests ahead of them could never finish. The budget bounds them, so the window is as large.
+/// - h2 charges an unread DATA frame up to 256 bytes, and closes the connection at half the window.
+///   A stream that is full of lease renewals, of at least 7 bytes each, must stay well below that.
+fn connection_window(app: Option<&App>) -> u32 {
+    let budget = app.map_or(0, |app| app.handle().budget().bytes_max());
+    budget.clamp(256 * STREAM_WINDOW as usize, i32::MAX as usize) as u32
 }
 
 /// Runs the requests of one connection. The requests are cancelled when the connection ends.

@@ -214,6 +214,12 @@ impl Answer {
             is_watched,
         }
     }
+
+    /// Sets the time limit also for a body that does not tell its size, if it `is_finite`.
+    pub(super) fn watched_if(mut self, is_finite: bool) -> Self {
+        self.is_watched |= is_finite;
+        self
+    }
 }
 
 impl HttpBody for Answer {
