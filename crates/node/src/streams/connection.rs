@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::event::StreamEvent;
 use super::foreign::protocol_of;
-use super::frame::{Incoming, Outgoing, Step};
+use super::frame::{Incoming, Outgoing, ReadAhead, Step};
 use super::secure::{Sealing, Unsecured};
 use crate::host::host_ip::HostIp;
 
@@ -159,6 +159,7 @@ pub(super) async fn run(
     // that refuses this option will fail soon anyway.
     let _ = socket.set_nodelay(true);
     let mut incoming = Incoming::default();
+    let mut ahead = ReadAhead::default();
     let mut read_by: Option<Instant> = None;
     let mut outgoing: Option<(Outgoing, Instant)> = None;
     loop {
@@ -175,7 +176,7 @@ pub(super) async fn run(
                     let Some(sealed) = sealing.seal(frame) else {
                         return Some(EndOfStream::Broken);
                     };
-                    outgoing = Some((Outgoing::new(&sealed), Instant::now() + FRAME_TIMEOUT));
+                    outgoing = Some((Outgoing::new(sealed), Instant::now() + FRAME_TIMEOUT));
                     continue;
                 }
                 None => {
@@ -194,7 +195,7 @@ pub(super) async fn run(
         if ready.is_writable()
             && let Some((frame, _)) = &mut outgoing
         {
-            match frame.step(|bytes| socket.try_write(bytes)) {
+            match frame.step(|bytes| socket.try_write_vectored(bytes)) {
                 Ok(true) => outgoing = None,
                 Ok(false) => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
@@ -202,7 +203,8 @@ pub(super) async fn run(
             }
         }
         if ready.is_readable() || ready.is_read_closed() {
-            match incoming.step(|buffer| socket.try_read(buffer)) {
+            match incoming.step(|buffer| ahead.read(buffer, |into| socket.try_read_vectored(into)))
+            {
                 Ok(Step::Frame(frame)) => {
                     let Some(frame) = sealing.open(frame) else {
                         return Some(EndOfStream::Broken);

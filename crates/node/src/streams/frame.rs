@@ -4,7 +4,8 @@
 //! The reader and the writer both store their progress. So a task can wait for both directions of a
 //! socket at the same time, without losing a partly transferred frame.
 
-use std::io;
+use std::collections::VecDeque;
+use std::io::{self, IoSlice, IoSliceMut, Read};
 
 /// The maximum size of an encrypted frame in bytes, without its length prefix. A frame is one Noise
 /// message.
@@ -14,6 +15,7 @@ pub(super) const WIRE_BYTES_MAX: usize = 65_535;
 pub(super) const FRAME_BYTES_MAX: usize = dui_core::wire::FRAME_BYTES_MAX;
 
 const LENGTH_BYTES: usize = 4;
+const AHEAD_BYTES: usize = 4 << 10;
 
 /// The result of one read.
 #[derive(Debug, PartialEq, Eq)]
@@ -75,21 +77,48 @@ impl Incoming {
     }
 }
 
+/// Reads more than it is asked for, so that small frames and their lengths share one system call.
+///
+/// It calls `read` only when it has no bytes left. So tokio reports the socket as readable for as
+/// long as bytes are left.
+#[derive(Debug, Default)]
+pub(super) struct ReadAhead(VecDeque<u8>);
+
+impl ReadAhead {
+    pub(super) fn read(
+        &mut self,
+        buffer: &mut [u8],
+        read: impl FnOnce(&mut [IoSliceMut<'_>]) -> io::Result<usize>,
+    ) -> io::Result<usize> {
+        if !self.0.is_empty() {
+            return self.0.read(buffer);
+        }
+        // An idle stream holds no buffer.
+        self.0 = VecDeque::new();
+        let mut ahead = [0; AHEAD_BYTES];
+        let length = read(&mut [IoSliceMut::new(buffer), IoSliceMut::new(&mut ahead)])?;
+        self.0.extend(&ahead[..length.saturating_sub(buffer.len())]);
+        Ok(length.min(buffer.len()))
+    }
+}
+
 /// A frame that is being written.
 #[derive(Debug)]
 pub(super) struct Outgoing {
-    bytes: Vec<u8>,
+    length: [u8; LENGTH_BYTES],
+    body: Vec<u8>,
     written: usize,
 }
 
 impl Outgoing {
     /// Adds the length prefix to `frame`. `frame` must have at most [`WIRE_BYTES_MAX`] bytes.
-    pub(super) fn new(frame: &[u8]) -> Self {
+    pub(super) fn new(frame: Vec<u8>) -> Self {
         let length = u32::try_from(frame.len()).expect("the sender checked the frame's length");
-        let mut bytes = Vec::with_capacity(LENGTH_BYTES + frame.len());
-        bytes.extend_from_slice(&length.to_be_bytes());
-        bytes.extend_from_slice(frame);
-        Self { bytes, written: 0 }
+        Self {
+            length: length.to_be_bytes(),
+            body: frame,
+            written: 0,
+        }
     }
 
     /// Calls `write` once. Returns `true` if the frame is completely written.
@@ -98,10 +127,12 @@ impl Outgoing {
     /// The errors of `write`, including `WouldBlock`. The bytes that are not yet written are kept.
     pub(super) fn step(
         &mut self,
-        mut write: impl FnMut(&[u8]) -> io::Result<usize>,
+        mut write: impl FnMut(&[IoSlice<'_>]) -> io::Result<usize>,
     ) -> io::Result<bool> {
-        self.written += write(&self.bytes[self.written..])?;
-        Ok(self.written == self.bytes.len())
+        let length = &self.length[self.written.min(LENGTH_BYTES)..];
+        let body = &self.body[self.written.saturating_sub(LENGTH_BYTES)..];
+        self.written += write(&[length, body].map(IoSlice::new))?;
+        Ok(self.written == LENGTH_BYTES + self.body.len())
     }
 }
 
@@ -109,17 +140,18 @@ impl Outgoing {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use std::io::{Read, Write};
+    use std::io::Write;
 
     use super::*;
 
     fn wire(frames: &[&[u8]]) -> Vec<u8> {
         let mut wire = Vec::new();
         for frame in frames {
-            let mut outgoing = Outgoing::new(frame);
+            let mut outgoing = Outgoing::new(frame.to_vec());
             // Write one byte at a time, so that every possible interruption is
             // tested.
-            while !outgoing.step(|bytes| wire.write(&bytes[..1])).unwrap() {}
+            let first = |rest: &[IoSlice<'_>]| *rest.iter().find_map(|it| it.first()).unwrap();
+            while !outgoing.step(|rest| wire.write(&[first(rest)])).unwrap() {}
         }
         wire
     }
@@ -145,6 +177,29 @@ mod tests {
             }
             assert_eq!(seen, frames);
         }
+    }
+
+    #[test]
+    fn small_frames_are_read_together() {
+        let frames: [&[u8]; 4] = [b"so", b"long", &[7; 2 * AHEAD_BYTES], b"and thanks"];
+        let wire = wire(&frames);
+        let (mut incoming, mut ahead) = (Incoming::default(), ReadAhead::default());
+        let (mut rest, mut seen, mut calls) = (&wire[..], Vec::new(), 0);
+        let mut read = |into: &mut [IoSliceMut<'_>]| {
+            calls += 1;
+            rest.read_vectored(into)
+        };
+        while seen.len() < frames.len() {
+            match incoming
+                .step(|buffer| ahead.read(buffer, &mut read))
+                .unwrap()
+            {
+                Step::Frame(frame) => seen.push(frame),
+                other => assert_eq!(other, Step::Partial),
+            }
+        }
+        assert_eq!(seen, frames);
+        assert_eq!(calls, 2);
     }
 
     #[test]

@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 
-use super::frame::{FRAME_BYTES_MAX, Incoming, Outgoing, Step};
+use super::frame::{FRAME_BYTES_MAX, Incoming, Outgoing, ReadAhead, Step};
 use super::secure::Sealing;
 
 /// A stream of bytes to another node, encrypted like all streams between nodes. Both sides must
@@ -25,6 +25,7 @@ pub struct Tunnel {
     socket: TcpStream,
     sealing: Sealing,
     incoming: Incoming,
+    ahead: ReadAhead,
     /// The last frame that has arrived. The frame is kept until the program has read all its bytes.
     frame: Vec<u8>,
     read: usize,
@@ -50,6 +51,7 @@ impl Tunnel {
             socket,
             sealing,
             incoming: Incoming::default(),
+            ahead: ReadAhead::default(),
             frame: Vec::new(),
             read: 0,
             outgoing: None,
@@ -68,7 +70,10 @@ impl Tunnel {
     fn poll_frame(&mut self, context: &mut Context<'_>) -> Poll<io::Result<bool>> {
         loop {
             ready!(self.socket.poll_read_ready(context))?;
-            match self.incoming.step(|buffer| self.socket.try_read(buffer)) {
+            match self.incoming.step(|buffer| {
+                self.ahead
+                    .read(buffer, |into| self.socket.try_read_vectored(into))
+            }) {
                 Ok(Step::Frame(sealed)) => {
                     let frame = self.sealing.open(sealed);
                     (self.frame, self.read) = (frame.ok_or(io::ErrorKind::InvalidData)?, 0);
@@ -89,7 +94,7 @@ impl Tunnel {
     fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         while let Some(frame) = &mut self.outgoing {
             ready!(self.socket.poll_write_ready(context))?;
-            match frame.step(|bytes| self.socket.try_write(bytes)) {
+            match frame.step(|bytes| self.socket.try_write_vectored(bytes)) {
                 Ok(true) => self.outgoing = None,
                 Ok(false) => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
@@ -136,7 +141,7 @@ impl AsyncWrite for Tunnel {
         let length = bytes.len().min(FRAME_BYTES_MAX);
         let sealed = tunnel.sealing.seal(bytes[..length].to_vec());
         let sealed = sealed.ok_or(io::ErrorKind::ConnectionAborted)?;
-        tunnel.outgoing = Some(Outgoing::new(&sealed));
+        tunnel.outgoing = Some(Outgoing::new(sealed));
         Poll::Ready(Ok(length))
     }
 
