@@ -11,6 +11,7 @@ use dui_core::{ClusterName, EndOfStream, NodeId};
 use dui_raft::group::{Lane, ResponseFuture, Transport, Unreached};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
+use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -36,6 +37,8 @@ struct Shared {
     security: Arc<Security>,
     slots: Mutex<HashMap<(NodeId, Lane), Slot>>,
     made: AtomicU64,
+    /// The node's runtime. Connections live there, because the runtime of a caller may end.
+    runtime: Handle,
 }
 
 /// The connection to one node, if there is one. A caller holds the mutex while it opens the
@@ -67,6 +70,7 @@ impl RpcClient {
             security,
             slots: Mutex::default(),
             made: AtomicU64::default(),
+            runtime: Handle::current(),
         }))
     }
 
@@ -145,7 +149,10 @@ impl RpcClient {
             return Ok(open.connection.clone());
         }
         *slot = None;
-        let connection = self.0.connect(to, ends).await?;
+        let connecting = self.0.runtime.spawn(self.0.clone().connect(to, ends));
+        let connection = connecting
+            .await
+            .map_err(|stopped| Unreached(stopped.to_string()))??;
         *slot = Some(Open {
             connection: connection.clone(),
             ends,
@@ -164,7 +171,7 @@ impl Shared {
     }
 
     async fn connect(
-        &self,
+        self: Arc<Self>,
         to: NodeId,
         ends: (SocketAddr, SocketAddr),
     ) -> Result<Connection, Unreached> {
