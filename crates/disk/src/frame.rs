@@ -27,14 +27,23 @@ pub const FRAME_BYTES_MAX: usize = HEAD_BYTES + BODY_BYTES_MAX;
 /// # Panics
 /// If the body is empty, or longer than [`BODY_BYTES_MAX`].
 pub fn frame(salt: u128, place: u64, body: &[u8]) -> Vec<u8> {
+    frame_of(salt, place, &[body])
+}
+
+/// The same as [`frame`], for a body in pieces.
+pub(crate) fn frame_of(salt: u128, place: u64, pieces: &[&[u8]]) -> Vec<u8> {
+    let length: usize = pieces.iter().map(|piece| piece.len()).sum();
     assert!(
-        (1..=BODY_BYTES_MAX).contains(&body.len()),
-        "the caller splits data into bodies that fit a frame: {}",
-        body.len()
+        (1..=BODY_BYTES_MAX).contains(&length),
+        "the caller splits data into bodies that fit a frame: {length}"
     );
-    let mut bytes = Vec::with_capacity(HEAD_BYTES + body.len());
-    bytes.extend_from_slice(&Head::of(salt, place, body).encode());
-    bytes.extend_from_slice(body);
+    let mut bytes = Vec::with_capacity(HEAD_BYTES + length);
+    bytes.resize(HEAD_BYTES, 0);
+    for piece in pieces {
+        bytes.extend_from_slice(piece);
+    }
+    let (head, body) = bytes.split_at_mut(HEAD_BYTES);
+    head.copy_from_slice(&Head::of(salt, place, body).encode());
     bytes
 }
 

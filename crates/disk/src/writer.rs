@@ -13,7 +13,7 @@
 use std::io;
 
 use crate::directory::{DiskFile, is_full};
-use crate::frame::frame;
+use crate::frame::frame_of;
 use crate::header::{Format, Header};
 
 /// A file to which frames are appended.
@@ -64,9 +64,17 @@ impl Appender {
     /// [`Self::cut`] removes it.
     ///
     /// # Panics
-    /// In the same cases as [`frame`].
+    /// In the same cases as [`frame`](crate::frame()).
     pub fn write(&mut self, body: &[u8]) -> io::Result<()> {
-        let bytes = frame(self.salt, self.written, body);
+        self.write_pieces(&[body])
+    }
+
+    /// The same as [`Self::write`], for a body in pieces.
+    ///
+    /// # Errors
+    /// An error of the disk.
+    pub fn write_pieces(&mut self, pieces: &[&[u8]]) -> io::Result<()> {
+        let bytes = frame_of(self.salt, self.written, pieces);
         self.file.write_at(&bytes, self.written)?;
         self.written += bytes.len() as u64;
         Ok(())

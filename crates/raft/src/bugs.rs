@@ -53,6 +53,12 @@ pub enum CopyBug {
     UnappliedRead,
     /// A leader takes itself and the follower that asks for a majority, in a group of any size.
     MinorityRead,
+    /// A leader takes one response for an acknowledgement of all records in flight.
+    AcknowledgedWindow,
+    /// A leader takes a response for that of a later request.
+    MisdatedResponse,
+    /// A leader sends a large record in one request, however thin the link is.
+    FloodedLink,
 }
 
 impl CopyBug {

@@ -8,6 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Buf;
 use dui_core::NodeId;
 use dui_managers::ids::ManagerKind;
 use dui_managers::state::Command;
@@ -111,20 +112,23 @@ pub(crate) fn encode_entry(entry: &Entry) -> Vec<u8> {
     let command = match &entry.payload {
         EntryPayload::Normal(command) if let Some(version) = raised_by(command) => {
             out.version = version.0;
-            Vec::new()
+            None
         }
-        EntryPayload::Normal(command) => command.encode(),
+        EntryPayload::Normal(command) => Some(command),
         EntryPayload::Membership(membership) => {
             out.membership = Some(membership_out(membership));
-            Vec::new()
+            None
         }
         EntryPayload::Blank => {
             out.blank = true;
-            Vec::new()
+            None
         }
     };
-    let mut bytes = out.encode_to_vec();
-    bytes.extend(command);
+    let mut bytes = Vec::with_capacity(out.encoded_len() + command.map_or(0, Command::encoded_len));
+    out.encode_raw(&mut bytes);
+    if let Some(command) = command {
+        command.encode_to(&mut bytes);
+    }
     bytes
 }
 
@@ -169,12 +173,13 @@ pub(crate) fn log_id_in(id: &proto::LogId) -> Result<LogId, BadRecord> {
 }
 
 /// Decodes a record of the log.
-pub(crate) fn decode_entry(bytes: &[u8]) -> Result<Entry, BadRecord> {
-    let entry = proto::Entry::decode(bytes).map_err(|_| BadRecord("not readable"))?;
+pub(crate) fn decode_entry(bytes: impl Buf + Clone) -> Result<Entry, BadRecord> {
+    let length = bytes.remaining();
+    let entry = proto::Entry::decode(bytes.clone()).map_err(|_| BadRecord("not readable"))?;
     let id = entry.id.as_ref().ok_or(BadRecord("an entry without id"))?;
     let membership = entry.membership.as_ref().map(membership_in).transpose()?;
-    let command = Command::decode(bytes)?;
-    if entry.encoded_len() + command.as_ref().map_or(0, Command::encoded_len) < bytes.len() {
+    let command = Command::decode_from(bytes)?;
+    if entry.encoded_len() + command.as_ref().map_or(0, Command::encoded_len) < length {
         return Err(BadRecord::UNKNOWN);
     }
     let payload = match (membership, command, version_in(entry.version)?, entry.blank) {

@@ -16,6 +16,7 @@ mod lock;
 pub mod past;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod readback;
+mod record;
 pub mod repair;
 pub mod rpc;
 #[cfg(not(feature = "simulation"))]

@@ -42,7 +42,7 @@ pub fn assert_survival(changes: impl IntoIterator<Item = Change>) -> usize {
             }),
         );
         let bytes = encode_entry(&entry);
-        assert_eq!(decode_entry(&bytes).as_ref(), Ok(&entry));
+        assert_eq!(decode_entry(&*bytes).as_ref(), Ok(&entry));
         RecordOfVersion2::decode(&bytes[..]).expect("an older follower reads the record");
 
         let append = Request::Append(AppendEntriesRequest {

@@ -70,8 +70,8 @@ pub(crate) mod proto {
         #[prost(message, optional, tag = "6")]
         pub(crate) demote: Option<Demote>,
         /// An encoded [`dui_kv::Command`].
-        #[prost(bytes = "vec", optional, tag = "7")]
-        pub(crate) kv: Option<Vec<u8>>,
+        #[prost(bytes = "bytes", optional, tag = "7")]
+        pub(crate) kv: Option<prost::bytes::Bytes>,
     }
 
     #[derive(Clone, PartialEq, Message)]
@@ -223,6 +223,13 @@ pub(crate) fn clusters_in(bytes: &[u8]) -> Result<Vec<ClusterId>, BadRecord> {
 impl Command {
     /// Encodes the command, as part of a record of the log.
     pub fn encode(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        self.encode_to(&mut bytes);
+        bytes
+    }
+
+    /// Appends the result of [`Self::encode`] to `bytes`.
+    pub fn encode_to(&self, bytes: &mut Vec<u8>) {
         let mut out = proto::Command::default();
         match self {
             Command::Decide { decision, base } => {
@@ -246,9 +253,9 @@ impl Command {
                 let (manager, demoted) = (ids_out([*manager]), *demoted);
                 out.demote = Some(proto::Demote { manager, demoted });
             }
-            Command::Kv(command) => out.kv = Some(command.encode_to_vec()),
+            Command::Kv(command) => return prost::encoding::message::encode(7, command, bytes),
         }
-        out.encode_to_vec()
+        bytes.extend(out.encode_to_vec());
     }
 
     /// The length of [`Self::encode`].
@@ -265,6 +272,14 @@ impl Command {
     /// # Errors
     /// [`BadRecord`], if there are two commands, or an invalid one.
     pub fn decode(bytes: &[u8]) -> Result<Option<Self>, BadRecord> {
+        Self::decode_from(bytes)
+    }
+
+    /// The same as [`Self::decode`]. A shared buffer saves a copy.
+    ///
+    /// # Errors
+    /// [`BadRecord`].
+    pub fn decode_from(bytes: impl prost::bytes::Buf) -> Result<Option<Self>, BadRecord> {
         let record = proto::Command::decode(bytes).map_err(|_| BadRecord("not readable"))?;
         let mut commands = Vec::new();
         if let Some(decide) = &record.decide {

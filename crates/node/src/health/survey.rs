@@ -8,6 +8,7 @@ use std::cmp::Reverse;
 use std::pin::Pin;
 use std::time::Duration;
 
+use bytes::Bytes;
 use dui_core::{LeaderNews, Member, NodeId, Peer, Role};
 use dui_raft::group::{Fitness, Lane, Transport};
 use serde::{Deserialize, Serialize};
@@ -19,7 +20,6 @@ use super::judge::GRACE;
 use crate::clock;
 use crate::event_loop::core_handle::HandleError;
 use crate::handle::Handle;
-use crate::limits::buffer::Buffer;
 use crate::managers::LeaderStatus;
 use crate::rpc::Service;
 
@@ -213,7 +213,7 @@ impl<S: Service> Service for HealthService<S> {
     fn answer(
         &self,
         from: NodeId,
-        request: Buffer,
+        request: Bytes,
     ) -> Pin<Box<dyn Future<Output = Option<Vec<u8>>> + Send>> {
         if request[..] != REQUEST {
             return self.rest.answer(from, request);

@@ -3,6 +3,7 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use dui_core::NodeId;
 use dui_managers::manager::Reply;
 use dui_managers::rpc::{Request, Response};
@@ -11,7 +12,6 @@ use dui_raft::rpc::Call;
 use tokio::sync::oneshot;
 
 use super::state::{ManagerRequest, ManagersState, Message};
-use crate::limits::buffer::Buffer;
 use crate::rpc::Service;
 
 /// Answers requests for the Raft library at once, so that heartbeats never wait. Passes all other
@@ -22,11 +22,11 @@ impl Service for RaftService {
     fn answer(
         &self,
         from: NodeId,
-        request: Buffer,
+        request: Bytes,
     ) -> Pin<Box<dyn Future<Output = Option<Vec<u8>>> + Send>> {
         let managers = self.0.clone();
         Box::pin(async move {
-            match Call::decode(&request) {
+            match Call::decode_shared(request.clone()) {
                 Ok(Some(call)) => match group_of(&managers, &call).await {
                     Some(group) => {
                         if let Some(dui_raft::rpc::Request::Append(_)) = call.request() {

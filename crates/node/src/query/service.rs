@@ -4,11 +4,11 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use dui_core::NodeId;
 
 use super::desk::Desk;
 use super::wire::Question;
-use crate::limits::buffer::Buffer;
 use crate::rpc::Service;
 
 /// Passes queries to the programs that answer them, and all other requests to
@@ -22,7 +22,7 @@ impl<S: Service> Service for QueryService<S> {
     fn answer(
         &self,
         from: NodeId,
-        request: Buffer,
+        request: Bytes,
     ) -> Pin<Box<dyn Future<Output = Option<Vec<u8>>> + Send>> {
         match Question::decode(from, &request) {
             Some(question) => {

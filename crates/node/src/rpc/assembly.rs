@@ -8,6 +8,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use bytes::Bytes;
 use tokio::time::{Instant, timeout_at};
 
 use super::{HEAD_BYTES, MESSAGE_BYTES_MAX, OPEN_MAX, UNCOUNTED_BYTES};
@@ -18,6 +19,10 @@ use crate::limits::pace::Pace;
 /// The longest time that a connection waits for the next MiB of a message. The same limit applies
 /// to the last part of the message, which can be shorter than 1 MiB.
 const PART_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A message of up to this many frames stays on the heap, which is enough for a batch of records.
+/// A longer one moves into a [`Buffer`], whose fresh pages cost more time than the copy.
+const HEAP_FRAMES_MAX: usize = 32;
 
 /// The incomplete messages of one connection.
 #[derive(Debug)]
@@ -30,7 +35,11 @@ pub(super) struct Assembly {
 /// The bytes of one message that have arrived so far.
 #[derive(Debug)]
 pub(super) struct Part {
-    bytes: Buffer,
+    /// The start of a long message.
+    moved: Buffer,
+    /// The bodies of the frames after that.
+    frames: Vec<Bytes>,
+    length: usize,
     account: Account,
     pace: Pace,
 }
@@ -39,7 +48,7 @@ pub(super) struct Part {
 #[derive(Debug)]
 pub(super) struct Message {
     pub(super) number: u32,
-    pub(super) bytes: Buffer,
+    pub(super) bytes: Bytes,
     /// The share of the node's memory budget that this message uses.
     pub(super) account: Account,
 }
@@ -63,7 +72,7 @@ impl Assembly {
     ///
     /// # Errors
     /// [`Unfit`]: the connection must be closed.
-    pub(super) async fn take(&mut self, frame: &[u8]) -> Result<Option<Message>, Unfit> {
+    pub(super) async fn take(&mut self, frame: Vec<u8>) -> Result<Option<Message>, Unfit> {
         let (head, rest) = frame.split_first_chunk::<HEAD_BYTES>().ok_or(Unfit)?;
         let [number @ .., last] = *head;
         let number = u32::from_be_bytes(number);
@@ -75,20 +84,18 @@ impl Assembly {
             return Err(Unfit);
         }
         let part = self.open.entry(number).or_insert_with(|| Part {
-            bytes: Buffer::default(),
+            moved: Buffer::default(),
+            frames: Vec::new(),
+            length: 0,
             account: self.budget.call(),
             pace: Pace::new(PART_TIMEOUT),
         });
-        part.add(rest).await?;
+        part.add(Bytes::from(frame).slice(HEAD_BYTES..)).await?;
         if last == 0 {
             return Ok(None);
         }
         let whole = self.forget(number);
-        Ok(whole.map(|Part { bytes, account, .. }| Message {
-            number,
-            bytes,
-            account,
-        }))
+        Ok(whole.map(|part| part.into_message(number)))
     }
 
     /// The deadline after which the connection counts as too slow. Returns `None` if no message is
@@ -100,23 +107,42 @@ impl Assembly {
     /// Removes the message with this number, and returns the part that has arrived so far.
     pub(super) fn forget(&mut self, number: u32) -> Option<Part> {
         let part = self.open.remove(&number)?;
-        self.bytes -= part.bytes.len();
+        self.bytes -= part.length;
         Some(part)
     }
 }
 
 impl Part {
-    async fn add(&mut self, more: &[u8]) -> Result<(), Unfit> {
-        let length = self.bytes.len() + more.len();
-        let counted = self.bytes.len().max(UNCOUNTED_BYTES);
+    async fn add(&mut self, more: Bytes) -> Result<(), Unfit> {
+        let length = self.length + more.len();
+        let counted = self.length.max(UNCOUNTED_BYTES);
         if length > counted {
             let room = self.account.wait(length - counted);
             let waited = timeout_at(self.pace.deadline(), room).await;
             waited.map_err(|_| Unfit)?;
         }
-        self.bytes.push(more);
         self.pace.pass(more.len());
+        self.length = length;
+        self.frames.push(more);
+        if self.frames.len() > HEAP_FRAMES_MAX || !self.moved.is_empty() {
+            self.frames
+                .drain(..)
+                .for_each(|body| self.moved.push(&body));
+        }
         Ok(())
+    }
+
+    fn into_message(self, number: u32) -> Message {
+        let bytes = match &self.frames[..] {
+            [] => Bytes::from_owner(self.moved),
+            [only] => only.clone(),
+            several => several.concat().into(),
+        };
+        Message {
+            number,
+            bytes,
+            account: self.account,
+        }
     }
 }
 
@@ -133,13 +159,13 @@ mod tests {
 
     #[tokio::test]
     async fn a_message_of_any_length_is_joined_again() {
-        for length in [0, 1, PART_BYTES_MAX, PART_BYTES_MAX + 1, 300_000] {
+        for length in [0, 1, PART_BYTES_MAX, PART_BYTES_MAX + 1, 300_000, 3 << 20] {
             let message: Vec<u8> = (0..length).map(|at| at as u8).collect();
             let mut assembly = assembly();
             let mut whole = None;
             for frame in parts(7, &message) {
                 assert!(whole.is_none(), "the last frame is the last");
-                whole = assembly.take(&frame).await.unwrap();
+                whole = assembly.take(frame).await.unwrap();
             }
             let whole = whole.unwrap();
             assert_eq!((whole.number, &*whole.bytes), (7, &*message));
@@ -153,12 +179,12 @@ mod tests {
         let mut assembly = assembly();
         let mut whole = Vec::new();
         for (a, b) in parts(1, &one).zip(parts(2, &other)) {
-            whole.extend(assembly.take(&a).await.unwrap());
-            whole.extend(assembly.take(&b).await.unwrap());
+            whole.extend(assembly.take(a).await.unwrap());
+            whole.extend(assembly.take(b).await.unwrap());
         }
         let whole: Vec<_> = whole
             .into_iter()
-            .map(|it| (it.number, it.bytes.into_vec()))
+            .map(|it| (it.number, it.bytes.to_vec()))
             .collect();
         assert_eq!(whole, [(1, one), (2, other)]);
     }
@@ -166,16 +192,16 @@ mod tests {
     #[tokio::test]
     async fn endless_messages_and_short_frames_are_refused() {
         let mut short = assembly();
-        assert_eq!(short.take(&[1, 2, 3]).await.unwrap_err(), Unfit);
+        assert_eq!(short.take(vec![1, 2, 3]).await.unwrap_err(), Unfit);
         for number in 0..OPEN_MAX as u32 {
             let first_frame = [&number.to_be_bytes()[..], &[0, 9]].concat();
-            assert!(short.take(&first_frame).await.unwrap().is_none());
+            assert!(short.take(first_frame).await.unwrap().is_none());
         }
-        assert!(short.take(&[255, 0, 0, 0, 0, 9]).await.is_err());
+        assert!(short.take(vec![255, 0, 0, 0, 0, 9]).await.is_err());
         let mut endless = assembly();
         let part = [&[0; HEAD_BYTES][..], &[0; PART_BYTES_MAX]].concat();
         let mut taken = 0;
-        while endless.take(&part).await.is_ok() {
+        while endless.take(part.clone()).await.is_ok() {
             taken += PART_BYTES_MAX;
         }
         assert!(taken <= MESSAGE_BYTES_MAX && taken > MESSAGE_BYTES_MAX / 2);
@@ -189,7 +215,7 @@ mod tests {
         let began = Instant::now();
         for assembly in &mut all {
             for _ in 0..32 {
-                if assembly.take(&part).await.is_err() {
+                if assembly.take(part.clone()).await.is_err() {
                     break;
                 }
             }
@@ -201,7 +227,7 @@ mod tests {
         // count towards the budget.
         let mut other = Assembly::new(budget.clone());
         let heartbeat = parts(1, &[7; 300]).next().unwrap();
-        assert!(other.take(&heartbeat).await.unwrap().is_some());
+        assert!(other.take(heartbeat).await.unwrap().is_some());
         all.clear();
         assert_eq!(budget.used(), 0);
     }

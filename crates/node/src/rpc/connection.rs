@@ -29,6 +29,8 @@ pub(super) struct Connection {
 #[derive(Debug)]
 struct Shared {
     next: AtomicU32,
+    /// Held while a request is queued. Requests leave whole, in the order of their callers.
+    turn: tokio::sync::Mutex<()>,
     /// The callers that wait for a response, indexed by request number.
     waiting: Mutex<HashMap<u32, oneshot::Sender<Vec<u8>>>>,
     silence: Mutex<Silence>,
@@ -59,6 +61,7 @@ impl Connection {
         let (events, mut received) = mpsc::channel(QUEUE_FRAMES_MAX);
         let shared = Arc::new(Shared {
             next: AtomicU32::default(),
+            turn: tokio::sync::Mutex::default(),
             waiting: Mutex::default(),
             silence: Mutex::new(Silence::new(Instant::now())),
             broken_off: AtomicBool::default(),
@@ -89,10 +92,10 @@ impl Connection {
                         assembly.forget(number);
                         continue;
                     }
-                    match assembly.take(&frame).await {
+                    match assembly.take(frame).await {
                         Ok(Some(Message { number, bytes, .. })) => {
                             let asked = lock(&asking.waiting).remove(&number);
-                            asked.map(|reply| reply.send(bytes.into_vec()));
+                            asked.map(|reply| reply.send(bytes.into()));
                         }
                         Ok(None) => {}
                         Err(_) => break,
@@ -132,12 +135,14 @@ impl Connection {
             began: Instant::now(),
             is_partial: false,
         };
+        let turn = self.shared.turn.lock().await;
         let mut parts = parts(number, call).peekable();
         while let Some(part) = parts.next() {
             let sent = self.frames.send(part).await;
             sent.map_err(|_| Ended { sent: false })?;
             asked.is_partial = parts.peek().is_some();
         }
+        drop(turn);
         answer.await.map_err(|_| Ended { sent: true })
     }
 }

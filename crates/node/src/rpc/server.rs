@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use bytes::Bytes;
 use dui_core::{ClusterName, NodeId};
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, mpsc};
@@ -13,7 +14,6 @@ use super::assembly::Assembly;
 use super::tunnels::Tunnels;
 use super::{Kind, MARK, OPEN_MAX, QUEUE_FRAMES_MAX, UNCOUNTED_BYTES, caller, parts};
 use crate::limits::budget::{Account, Budget};
-use crate::limits::buffer::Buffer;
 use crate::query::QUERY_TIME_MAX;
 use crate::streams::{Sealing, StreamEvent, Tunnel, carry};
 
@@ -27,7 +27,7 @@ pub(crate) trait Service: Send + Sync + 'static {
     fn answer(
         &self,
         from: NodeId,
-        call: Buffer,
+        call: Bytes,
     ) -> Pin<Box<dyn Future<Output = Option<Vec<u8>>> + Send>>;
 }
 
@@ -95,7 +95,7 @@ impl RpcServer {
                 let Ok(Some(StreamEvent::Frame(_, frame))) = next else {
                     break;
                 };
-                let request = match assembly.take(&frame).await {
+                let request = match assembly.take(frame).await {
                     Ok(Some(request)) => request,
                     Ok(None) => continue,
                     Err(_) => break,

@@ -1,20 +1,27 @@
 //! Answer: handles the requests of the other managers of a group.
 
 use std::error::Error;
+use std::time::Duration;
 
 use dui_core::NodeId;
 use dui_managers::rpc;
 use openraft::LogIdOptionExt;
-use openraft::raft::AppendEntriesRequest;
+use openraft::raft::{AppendEntriesRequest, SnapshotResponse};
 use tokio::time::{Instant, timeout};
 
+use super::parts::Installed;
 use super::{Group, heartbeat};
 use crate::codec::log_id_out;
 use crate::rpc::call::{Note, Question, Reply};
-use crate::rpc::{Call, NOT_SAVED, Request, Response};
+use crate::rpc::{Call, INSTALLING, NOT_SAVED, Request, Response, SnapshotPart};
 use crate::runtime::spawn_blocking;
 use crate::state_machine::{self, Snapshot};
-use crate::types::{SnapshotMeta, Types, Vote};
+use crate::types::{LogId, SnapshotMeta, Types, Vote};
+
+/// How long an append request waits for the requests that it has overtaken.
+const OVERTAKEN_MAX: Duration = Duration::from_secs(1);
+/// How long the last part of a snapshot waits for an installation that is under way.
+const INSTALLING_MAX: Duration = Duration::from_secs(5);
 
 /// Why the group could not handle a request of another manager.
 type Unanswered = Box<dyn Error + Send + Sync>;
@@ -22,12 +29,43 @@ type Unanswered = Box<dyn Error + Send + Sync>;
 impl Group {
     /// Answers a call of the manager `from`, and returns the encoded response.
     pub async fn serve(&self, from: NodeId, call: Call) -> Vec<u8> {
-        let mut reply = Reply::default();
+        let (arrived, mut reply) = (Instant::now(), Reply::default());
         if let Some(vote) = call.reader {
             reply.read_index = self.read_index(from, vote).await;
             return reply.after(Vec::new());
         }
-        let response = match call.request {
+        let response = match self.complete(from, call) {
+            Ok(Some(call)) => self.serve_whole(from, call, &mut reply).await,
+            Ok(None) => {
+                reply.is_incomplete = true;
+                Vec::new()
+            }
+            Err(why) => Response::refused("bad_fragment", why).encode(),
+        };
+        reply.report = Some(self.report());
+        reply.held_us = Some(arrived.elapsed().as_micros() as u64);
+        reply.after(response)
+    }
+
+    /// If `call` is a fragment, returns the call that it completes.
+    fn complete(&self, from: NodeId, call: Call) -> Result<Option<Call>, &'static str> {
+        let Some(fragment) = call.fragment else {
+            return Ok(Some(call));
+        };
+        let Some(bytes) = self.fragments.take(from, fragment)? else {
+            return Ok(None);
+        };
+        match Call::decode_shared(bytes).map_err(|bad| bad.0)? {
+            Some(call) if call.request.is_some() && call.cluster() == self.cluster() => {
+                Ok(Some(call))
+            }
+            _ => Err("the fragments are no request for this group"),
+        }
+    }
+
+    async fn serve_whole(&self, from: NodeId, call: Call, reply: &mut Reply) -> Vec<u8> {
+        let _offer = self.store.log.offer(call.records);
+        match call.request {
             Some(request) => self.answer_noted(from, request, call.note).await.encode(),
             None => {
                 if call.question == Question::Barrier {
@@ -38,9 +76,7 @@ impl Group {
                 reply.version = self.version().0;
                 Vec::new()
             }
-        };
-        reply.report = Some(self.report());
-        reply.after(response)
+        }
     }
 
     /// Answers a request of the Raft library alone. A manager that uses this instead of
@@ -56,6 +92,10 @@ impl Group {
         }
         if let Request::Append(append) = &call {
             self.hear_leader(append, note);
+            if note.follows {
+                // If the earlier requests are lost, openraft answers with a conflict.
+                let _ = timeout(OVERTAKEN_MAX, self.until_logged(append.prev_log_id)).await;
+            }
         }
         if let Some(fault) = self.condemned.get() {
             return Response::refused("log_stopped", fault);
@@ -72,6 +112,16 @@ impl Group {
         }
         let answered = self.handle(from, call).await;
         answered.unwrap_or_else(|why| Response::refused("log_stopped", why))
+    }
+
+    async fn until_logged(&self, id: Option<LogId>) {
+        loop {
+            let changed = self.store.log.changed();
+            if self.store.log.position().1 >= id {
+                return;
+            }
+            changed.await;
+        }
     }
 
     /// Compares this manager's log with what the leader says about it.
@@ -113,19 +163,21 @@ impl Group {
             }
             Request::Vote(vote) => voted(self.raft.vote(vote).await?),
             Request::PreVote(vote) => voted(self.raft.pre_vote(vote).await?),
-            Request::Snapshot(vote, meta, bytes) => self.install(vote, meta, vec![bytes]).await?,
+            Request::Snapshot(vote, meta, bytes) => {
+                let _turn = self.installing.lock().await;
+                self.install(vote, meta, vec![bytes]).await?
+            }
             Request::SnapshotPart(_, _, part)
                 if part.offset == 0 && attempts.paused_until().is_some() =>
             {
                 let why = "this manager could not save a snapshot, and tries again later";
                 Response::refused(NOT_SAVED, why)
             }
+            Request::SnapshotPart(vote, meta, part) if part.last => {
+                self.take_last_part(from, vote, meta, part).await?
+            }
             Request::SnapshotPart(vote, meta, part) => {
-                match self.parts.take(from, &vote, &meta, part) {
-                    Ok(Some(snapshot)) => self.install(vote, meta, snapshot).await?,
-                    Ok(None) => Response::Other(rpc::Response::Done),
-                    Err(why) => Response::refused("bad_part", why),
-                }
+                self.take_part(from, vote, meta, part).await?
             }
             Request::Transfer(transfer) => {
                 // The response is `Done` even if openraft declines the transfer.
@@ -135,7 +187,51 @@ impl Group {
         })
     }
 
-    /// Decodes a received snapshot, saves it to disk, and passes it to openraft.
+    async fn take_part(
+        &self,
+        from: NodeId,
+        vote: Vote,
+        meta: SnapshotMeta,
+        part: SnapshotPart,
+    ) -> Result<Response, Unanswered> {
+        Ok(match self.parts.take(from, &vote, &meta, part) {
+            Ok(Some(snapshot)) => self.install(vote, meta, snapshot).await?,
+            Ok(None) => Response::Other(rpc::Response::Done),
+            Err(why) => Response::refused("bad_part", why),
+        })
+    }
+
+    /// The sender repeats the last part until it learns the result, however slow this disk is.
+    async fn take_last_part(
+        &self,
+        from: NodeId,
+        vote: Vote,
+        meta: SnapshotMeta,
+        part: SnapshotPart,
+    ) -> Result<Response, Unanswered> {
+        let Ok(mut installed) = timeout(INSTALLING_MAX, self.installing.lock()).await else {
+            return Ok(Response::refused(
+                INSTALLING,
+                "this manager is saving a snapshot",
+            ));
+        };
+        let this = Installed {
+            vote,
+            sending: part.sending,
+            last: meta.last_log_id,
+        };
+        if *installed == Some(this) {
+            return Ok(Response::Snapshot(SnapshotResponse::new(vote)));
+        }
+        let response = self.take_part(from, vote, meta, part).await?;
+        if matches!(&response, Response::Snapshot(answer) if answer.vote == vote) {
+            *installed = Some(this);
+        }
+        Ok(response)
+    }
+
+    /// Decodes a received snapshot, saves it to disk, and passes it to openraft. The caller holds
+    /// `installing`.
     async fn install(
         &self,
         vote: Vote,
@@ -144,7 +240,6 @@ impl Group {
     ) -> Result<Response, Unanswered> {
         let snapshots = self.store.snapshots.clone();
         let state = state_machine::receive(&meta, pieces).await?;
-        let _turn = self.installing.lock().await;
         let is_news = state.applied > self.agreed.borrow().applied;
         // openraft shuts down if it fails to save a snapshot. So save the snapshot here first,
         // where a disk error is not fatal.

@@ -7,8 +7,8 @@ use crate::bugs::Bug;
 
 /// The time between two heartbeats, in ms. It is also the timeout of a heartbeat request.
 const HEARTBEAT_MS: u64 = 300;
-/// The timeout for sending one part of a snapshot, in ms. It is long, because the receiver
-/// answers the last part only when the snapshot is on disk.
+/// How long a snapshot transfer waits for the next response, in ms. It is long, because the
+/// receiver answers the last part only when the snapshot is on disk.
 const SNAPSHOT_MS: u64 = 10_000;
 /// The maximum number of log records in one append request. The request's size in bytes is limited
 /// separately.

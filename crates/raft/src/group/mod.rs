@@ -15,25 +15,30 @@
 mod answer;
 mod checkpoints;
 mod checks;
-mod commits;
 mod compaction;
 mod config;
 mod duties;
 mod fitness;
 mod following;
+mod fragments;
 mod heartbeat;
+mod link;
 mod network;
 mod parts;
 mod peers;
+mod pipeline;
 mod probes;
 mod reads;
 mod reports;
 mod room;
 #[cfg(feature = "simulation")]
 mod simulated;
+mod snapshot;
 mod status;
+mod transfer;
 mod transport;
 mod version;
+mod window;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{self, Arc, OnceLock};
@@ -69,7 +74,8 @@ pub(crate) use checkpoints::{Checkpoint, Checks};
 use config::config;
 pub use fitness::Fitness;
 use following::Following;
-use network::Network;
+use fragments::Fragments;
+use link::Network;
 use parts::Parts;
 use room::Room;
 pub use status::StatusWatch;
@@ -137,8 +143,9 @@ pub struct Group {
     network: Network,
     /// Snapshots that are arriving.
     parts: Parts,
+    fragments: Fragments,
     /// Locked during the installation of a received snapshot.
-    installing: Arc<Mutex<()>>,
+    installing: Arc<Mutex<Option<parts::Installed>>>,
     following: Arc<sync::Mutex<Following>>,
     /// See [`Self::holding_back`].
     holding_back: Arc<sync::Mutex<Vec<NodeId>>>,
@@ -213,8 +220,9 @@ impl Group {
             agreed: agreed.clone(),
             peers: Arc::default(),
             checks: machine.checks.clone(),
+            log: store.log.clone(),
         };
-        let (config, log) = (config(network.election_timeout), store.log.clone());
+        let (config, log) = (config(network.election_timeout), store.log.outlining());
         let building = Raft::build(RaftId(me), config.into(), network.clone(), log, machine);
         let raft = building.await.map_err(GroupError::stopped)?;
         let group = Self {
@@ -225,6 +233,7 @@ impl Group {
             store,
             network,
             parts: Parts::default(),
+            fragments: Fragments::default(),
             installing: Arc::default(),
             following: Arc::new(Following::new().into()),
             holding_back: Arc::default(),

@@ -1,8 +1,8 @@
 //! Parts: reassembles snapshots that arrive in several requests.
 //!
 //! Each sender sends one snapshot at a time. The parts arrive in order, because the sender waits
-//! for the answer to each part. A part that is out of order is refused, and then the sender starts
-//! again.
+//! for the answer to each part. If an answer is lost, its part arrives again. A part that leaves a
+//! gap is refused, and then the sender starts again.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -14,11 +14,10 @@ use tokio::time::Instant;
 use crate::lock::lock;
 use crate::rpc::SnapshotPart;
 use crate::store::SNAPSHOT_BYTES_MAX;
-use crate::types::{SnapshotMeta, Vote};
+use crate::types::{LogId, SnapshotMeta, Vote};
 
-/// An incomplete snapshot is dropped if no new part arrives for this long. By then the sender has
-/// given up, because it waits only 10 s for each answer.
-const IDLE_MAX: Duration = Duration::from_secs(30);
+/// An incomplete snapshot is dropped if no new part arrives for this long.
+pub(super) const IDLE_MAX: Duration = Duration::from_secs(60);
 
 /// The incomplete snapshots that other managers are sending. See the [module](self). All clones of
 /// this value share the same snapshots.
@@ -40,6 +39,14 @@ struct Arriving {
     length: u64,
     /// The time when the latest part arrived.
     heard: Instant,
+}
+
+/// The snapshot that was installed last. Its sender may have missed the answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Installed {
+    pub(super) vote: Vote,
+    pub(super) sending: u64,
+    pub(super) last: Option<LogId>,
 }
 
 impl Default for Parts {
@@ -65,6 +72,16 @@ impl Parts {
         part: SnapshotPart,
     ) -> Result<Option<Vec<Vec<u8>>>, &'static str> {
         let mut all = lock(&self.arriving);
+        let is_same =
+            |it: &Arriving| (it.vote, it.sending) == (*vote, part.sending) && it.meta == *meta;
+        let end = part.offset.saturating_add(part.bytes.len() as u64);
+        if !part.last
+            && all
+                .get(&from)
+                .is_some_and(|it| is_same(it) && end <= it.length)
+        {
+            return Ok(None);
+        }
         if part.offset == 0 {
             let arriving = Arriving {
                 vote: *vote,
@@ -80,9 +97,7 @@ impl Parts {
         }
         let others = all.iter().filter(|(id, _)| **id != from);
         let others: u64 = others.map(|(_, arriving)| arriving.length).sum();
-        let known = all.get_mut(&from).filter(|arriving| {
-            (arriving.vote, arriving.sending) == (*vote, part.sending) && arriving.meta == *meta
-        });
+        let known = all.get_mut(&from).filter(|it| is_same(it));
         let Some(arriving) = known.filter(|known| known.length == part.offset) else {
             return Err("the part before this one is missing: start again");
         };

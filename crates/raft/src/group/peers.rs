@@ -9,8 +9,9 @@ use dui_core::NodeId;
 use dui_managers::version::ClusterVersion;
 use tokio::time::Instant;
 
+use super::window::Window;
 use crate::lock::lock;
-use crate::rpc::call::{Note, Report};
+use crate::rpc::call::{Note, Reply, Report};
 use crate::types::Vote;
 
 #[derive(Debug, Default)]
@@ -29,6 +30,8 @@ struct Peer {
     newest: Option<ClusterVersion>,
     /// The highest index that it has acknowledged, and under which leadership of this manager.
     acknowledged: Option<(Vote, u64)>,
+    /// `None` unless its latest response has shown that it takes several requests at once.
+    window: Option<Window>,
 }
 
 impl Peers {
@@ -50,18 +53,29 @@ impl Peers {
         recent.collect()
     }
 
-    pub(super) fn note_for(&self, id: NodeId, vote: Vote) -> Note {
+    pub(super) fn note_for(&self, id: NodeId, vote: Vote, follows: bool) -> Note {
         let acknowledged = self
             .with(id, |peer| peer.acknowledged)
             .filter(|(to, _)| *to == vote);
         Note {
             acknowledged: acknowledged.map(|(_, index)| index),
             is_alone: self.is_alone.load(Ordering::Relaxed),
+            follows,
         }
     }
 
-    pub(super) fn handle_response(&self, id: NodeId, report: Option<Report>) {
+    pub(super) fn window(&self, id: NodeId) -> Option<Window> {
+        self.with(id, |peer| peer.window)
+    }
+
+    pub(super) fn update_window(&self, id: NodeId, update: impl FnOnce(&mut Window)) {
+        self.with(id, |peer| peer.window.as_mut().map(update));
+    }
+
+    pub(super) fn handle_response(&self, id: NodeId, reply: &Reply) {
+        let report = reply.report;
         self.with(id, |peer| {
+            peer.window = reply.held_us.map(|_| peer.window.unwrap_or_default());
             peer.report = report.map(|report| (Instant::now(), report));
             // A manager that stops announcing its version has returned to an older binary.
             let probed = peer.newest.filter(|it| *it < ClusterVersion::ANNOUNCED);

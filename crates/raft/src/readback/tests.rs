@@ -109,8 +109,8 @@ fn no_kind_of_change_outgrows_a_record() {
 #[test]
 fn the_deepest_record_that_any_leader_has_written_is_read() {
     let entry = kv(nested(127, put()).once(ID));
-    assert_eq!(decode_entry(&encode_entry(&entry)), Ok(entry));
-    decode_entry(&encode_entry(&kv(nested(160, put())))).unwrap_err();
+    assert_eq!(decode_entry(&*encode_entry(&entry)), Ok(entry));
+    decode_entry(&*encode_entry(&kv(nested(160, put())))).unwrap_err();
 }
 
 /// Adds an unknown field to the message that these field numbers lead to.
@@ -139,7 +139,7 @@ fn a_record_with_an_unknown_field_at_any_depth_is_refused() {
     let paths = (0..=to_the_put.len()).map(|depth| &to_the_put[..depth]);
     for path in paths.chain([&[1][..], &[7, 13, 1]]) {
         assert_eq!(
-            decode_entry(&with_unknown(&bytes, path)),
+            decode_entry(&*with_unknown(&bytes, path)),
             Err(BadRecord::UNKNOWN),
             "{path:?}"
         );
@@ -181,7 +181,10 @@ fn a_later_cluster_version_is_refused() {
         payload: EntryPayload::Normal(raise_to(later)),
         ..kv(Change::Sweep(0))
     };
-    assert_eq!(decode_entry(&encode_entry(&entry)), Err(BadRecord::UNKNOWN));
+    assert_eq!(
+        decode_entry(&*encode_entry(&entry)),
+        Err(BadRecord::UNKNOWN)
+    );
     let mut state = state();
     state.raise_version(later);
     assert_eq!(State::decode(&state.encode()), Err(BadRecord::UNKNOWN));

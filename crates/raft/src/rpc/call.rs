@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use dui_core::NodeId;
 use dui_managers::ids::ClusterId;
 use dui_managers::state::format::{BadRecord, cluster_in, clusters_out};
@@ -14,14 +15,18 @@ use prost::{Enumeration, Message};
 use super::{Request, Response};
 use crate::codec::{log_id_in, proto, vote_in, vote_out};
 use crate::group::{Lane, Transport};
+use crate::record::Record;
 use crate::types::{LogId, Vote};
 
 /// Any request that a group answers. See [`Group::serve`](crate::group::Group::serve).
 #[derive(Debug)]
 pub struct Call {
     cluster: ClusterId,
-    /// `None` if the call is a question.
+    /// `None` if the call is a question or a fragment.
     pub(crate) request: Option<Request>,
+    /// The entries of an append request, as they have arrived.
+    pub(crate) records: Vec<Record>,
+    pub(crate) fragment: Option<Fragment>,
     pub(crate) note: Note,
     pub(crate) question: Question,
     /// The vote of a follower that asks for the read index.
@@ -34,9 +39,19 @@ impl Call {
     /// # Errors
     /// [`BadRecord`], if this version cannot read the request.
     pub fn decode(bytes: &[u8]) -> Result<Option<Self>, BadRecord> {
-        let request = Request::decode(bytes)?.map(|(_, request)| request);
+        Self::decode_shared(Bytes::copy_from_slice(bytes))
+    }
+
+    /// The same as [`Self::decode`], without a copy. The log keeps the buffer of its records.
+    ///
+    /// # Errors
+    /// [`BadRecord`].
+    pub fn decode_shared(bytes: Bytes) -> Result<Option<Self>, BadRecord> {
+        let mut records = Vec::new();
+        let request =
+            Request::decode_keeping(bytes.clone(), &mut records)?.map(|(_, request)| request);
         let added = Added::decode(bytes).map_err(|_| BadRecord("not readable"))?;
-        if request.is_none() && added.question() == Question::None {
+        if request.is_none() && added.fragment.is_none() && added.question() == Question::None {
             return Ok(None);
         }
         Ok(Some(Self {
@@ -45,6 +60,8 @@ impl Call {
             note: added.note.unwrap_or_default(),
             question: added.question(),
             reader: added.reader.as_ref().map(vote_in).transpose()?,
+            records,
+            fragment: added.fragment,
         }))
     }
 
@@ -84,6 +101,37 @@ struct Added {
     question: i32,
     #[prost(message, optional, tag = "64")]
     reader: Option<proto::Vote>,
+    #[prost(message, optional, tag = "70")]
+    fragment: Option<Fragment>,
+}
+
+/// Some bytes of an encoded call.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Fragment {
+    /// Differs for each call of a process.
+    #[prost(uint64, tag = "1")]
+    pub(crate) number: u64,
+    /// BLAKE3 of the whole call.
+    #[prost(bytes = "vec", tag = "2")]
+    pub(crate) hash: Vec<u8>,
+    /// The length of the whole call.
+    #[prost(uint64, tag = "3")]
+    pub(crate) length: u64,
+    #[prost(uint64, tag = "4")]
+    pub(crate) offset: u64,
+    #[prost(bytes = "bytes", tag = "5")]
+    pub(crate) bytes: Bytes,
+}
+
+impl Fragment {
+    pub(crate) fn encoded(self, cluster: ClusterId) -> Vec<u8> {
+        Added {
+            cluster: clusters_out(&[cluster]),
+            fragment: Some(self),
+            ..Added::default()
+        }
+        .encode_to_vec()
+    }
 }
 
 /// What a leader says with each append request.
@@ -95,6 +143,9 @@ pub(crate) struct Note {
     /// Whether no majority answers the leader. Another leader may then have later records.
     #[prost(bool, tag = "2")]
     pub(crate) is_alone: bool,
+    /// Whether earlier requests were in flight. This one may overtake them.
+    #[prost(bool, tag = "3")]
+    pub(crate) follows: bool,
 }
 
 impl Note {
@@ -179,6 +230,13 @@ pub(crate) struct Reply {
     pub(crate) version: u32,
     #[prost(uint64, optional, tag = "64")]
     pub(crate) read_index: Option<u64>,
+    /// How long the manager took to answer. Only a manager that says this takes fragments, and
+    /// keeps append requests in order.
+    #[prost(uint64, optional, tag = "70")]
+    pub(crate) held_us: Option<u64>,
+    /// Whether the request was a fragment, and its call lacks others.
+    #[prost(bool, tag = "71")]
+    pub(crate) is_incomplete: bool,
 }
 
 impl Reply {

@@ -6,6 +6,7 @@
 pub(crate) mod call;
 mod wire;
 
+use bytes::{Buf, Bytes};
 use dui_core::NodeId;
 use dui_managers::ids::ClusterId;
 use dui_managers::rpc;
@@ -20,6 +21,7 @@ use crate::codec::{
     decode_entry, encode_entry, log_id_in, log_id_out, proto, stored_membership_in,
     stored_membership_out, vote_in, vote_out,
 };
+use crate::record::Record;
 use crate::types::{LogId, RaftId, SnapshotMeta, Types, Vote};
 pub use call::Call;
 
@@ -30,6 +32,8 @@ pub const ENTRIES_MAX: usize = 1_024;
 pub(crate) const REQUEST_BYTES: usize = 1 << 20;
 /// The error code that a manager returns if it cannot save a snapshot to its disk.
 pub(crate) const NOT_SAVED: &str = "not_saved";
+/// The error code for the last part of a snapshot, while the manager is still installing one.
+pub(crate) const INSTALLING: &str = "installing";
 
 /// A message of the Raft library.
 #[derive(Debug)]
@@ -142,12 +146,8 @@ impl Request {
         };
         match self {
             Request::Append(append) => {
-                out.append = Some(wire::Append {
-                    vote: Some(vote_out(&append.vote)),
-                    prev: append.prev_log_id.as_ref().map(log_id_out),
-                    commit: append.leader_commit.as_ref().map(log_id_out),
-                    entries: append.entries.iter().map(encode_entry).collect(),
-                });
+                let entries = append.entries.iter().map(|it| encode_entry(it).into());
+                return encode_append(cluster, append, entries.collect(), &[]);
             }
             Request::Vote(vote) => out.vote = Some(vote_for_out(vote)),
             Request::PreVote(vote) => out.pre_vote = Some(vote_for_out(vote)),
@@ -178,10 +178,21 @@ impl Request {
     /// # Errors
     /// [`BadRecord`], if this version cannot read the request.
     pub fn decode(bytes: &[u8]) -> Result<Option<(ClusterId, Self)>, BadRecord> {
-        counts(bytes).ok_or(BadRecord("too many records"))?;
+        Self::decode_keeping(bytes, &mut Vec::new())
+    }
+
+    /// The same as [`Self::decode`]. Also adds the records of an append request to `records`.
+    fn decode_keeping(
+        bytes: impl Buf + AsRef<[u8]>,
+        records: &mut Vec<Record>,
+    ) -> Result<Option<(ClusterId, Self)>, BadRecord> {
+        counts(bytes.as_ref()).ok_or(BadRecord("too many records"))?;
         let call = wire::Request::decode(bytes).map_err(|_| BadRecord("not readable"))?;
-        let raft = if let Some(append) = &call.append {
-            let entries = append.entries.iter().map(|entry| decode_entry(entry));
+        let raft = if let Some(append) = call.append {
+            records.reserve(append.entries.len());
+            let entries = append.entries.into_iter().map(|bytes| {
+                decode_entry(bytes.clone()).inspect(|entry| records.push(Record::of(entry, bytes)))
+            });
             Request::Append(AppendEntriesRequest {
                 vote: wanted_vote_in(&append.vote)?,
                 prev_log_id: maybe_log_id_in(&append.prev)?,
@@ -216,6 +227,29 @@ impl Request {
         };
         Ok(Some((cluster_in(&call.cluster)?, raft)))
     }
+}
+
+/// Encodes an append request whose entries are already encoded. `further` has further fields.
+pub(crate) fn encode_append(
+    cluster: ClusterId,
+    append: &AppendEntriesRequest<Types>,
+    entries: Vec<Bytes>,
+    further: &[u8],
+) -> Vec<u8> {
+    let request = wire::Request {
+        cluster: clusters_out(&[cluster]),
+        append: Some(wire::Append {
+            vote: Some(vote_out(&append.vote)),
+            prev: append.prev_log_id.as_ref().map(log_id_out),
+            commit: append.leader_commit.as_ref().map(log_id_out),
+            entries,
+        }),
+        ..wire::Request::default()
+    };
+    let mut bytes = Vec::with_capacity(request.encoded_len() + further.len());
+    request.encode_raw(&mut bytes);
+    bytes.extend_from_slice(further);
+    bytes
 }
 
 /// Counts the records of an encoded request, and returns `None` if there are too many.

@@ -1,6 +1,7 @@
 //! Wire: the Protobuf fields of the Raft library's requests and responses. A field number is never
 //! reused for another meaning. The field numbers that are missing here are used by `dui-managers`.
 
+use bytes::Bytes;
 use prost::Message;
 
 use crate::codec::proto::{LogId, StoredMembership, Vote};
@@ -32,8 +33,8 @@ pub(super) struct Append {
     #[prost(message, optional, tag = "3")]
     pub(super) commit: Option<LogId>,
     /// The records, with the same encoding as in the log.
-    #[prost(bytes = "vec", repeated, tag = "4")]
-    pub(super) entries: Vec<Vec<u8>>,
+    #[prost(bytes = "bytes", repeated, tag = "4")]
+    pub(super) entries: Vec<Bytes>,
 }
 
 #[derive(Clone, PartialEq, Message)]

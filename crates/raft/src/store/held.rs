@@ -19,10 +19,12 @@ use std::mem;
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use dui_managers::state::format::{BadRecord, whole};
 use prost::Message;
 
-use crate::codec::{decode_entry, encode_entry, log_id_in, log_id_out, proto, vote_in, vote_out};
+use crate::codec::{decode_entry, log_id_in, log_id_out, proto, vote_in, vote_out};
+use crate::record::Record;
 use crate::types::{Entry, LogId, Vote};
 
 /// The size of the header of a change: 1 byte for the kind, and 4 bytes for the length.
@@ -32,7 +34,8 @@ const CHANGE_HEAD_BYTES: usize = 5;
 #[derive(Clone, Debug)]
 pub(super) enum Change {
     Vote(Vote),
-    Append(Arc<Entry>),
+    /// A record, and its decoded form if that is at hand.
+    Append(Record, Option<Arc<Entry>>),
     /// Removes the entries after this index. `None` removes all entries.
     TruncateAfter(Option<u64>),
     /// Removes all entries up to and including this id, because a snapshot contains them.
@@ -43,12 +46,50 @@ pub(super) enum Change {
     Begin(LogId),
 }
 
+/// An encoded change. It shares the bytes of its record.
+#[derive(Debug)]
+pub(super) struct Encoded {
+    head: [u8; CHANGE_HEAD_BYTES],
+    body: Bytes,
+}
+
+impl Encoded {
+    fn new(kind: u8, body: Bytes) -> Self {
+        // The length of a queued change always fits into a `u32`, because the module
+        // `shared` refuses larger changes.
+        let length = u32::try_from(body.len()).unwrap_or(u32::MAX);
+        let mut head = [kind; CHANGE_HEAD_BYTES];
+        head[1..].copy_from_slice(&length.to_le_bytes());
+        Self { head, body }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        CHANGE_HEAD_BYTES + self.body.len()
+    }
+
+    pub(super) fn pieces(&self) -> [&[u8]; 2] {
+        [&self.head, &self.body]
+    }
+}
+
 impl Change {
+    /// Appends an entry. It is encoded now, unless it was `received` in encoded form.
+    pub(super) fn append(entry: Entry, received: Option<Record>) -> Self {
+        let record = received.unwrap_or_else(|| Record::encode(&entry));
+        Self::Append(record, Some(Arc::new(entry)))
+    }
+
     /// Appends the encoding of this change to `out`.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        for piece in self.encoded().pieces() {
+            out.extend_from_slice(piece);
+        }
+    }
+
+    pub(super) fn encoded(&self) -> Encoded {
         let (kind, bytes) = match self {
             Self::Vote(vote) => (1, vote_out(vote).encode_to_vec()),
-            Self::Append(entry) => (2, encode_entry(entry)),
+            Self::Append(record, _) => return Encoded::new(2, record.bytes.clone()),
             Self::TruncateAfter(None) => (3, Vec::new()),
             Self::TruncateAfter(Some(index)) => (3, index.to_le_bytes().to_vec()),
             Self::Purge(id) => (4, log_id_out(id).encode_to_vec()),
@@ -56,12 +97,7 @@ impl Change {
             Self::Committed(Some(id)) => (5, log_id_out(id).encode_to_vec()),
             Self::Begin(id) => (6, log_id_out(id).encode_to_vec()),
         };
-        // The length of a queued change always fits into a `u32`, because the module
-        // `shared` refuses larger changes.
-        let length = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
-        out.push(kind);
-        out.extend_from_slice(&length.to_le_bytes());
-        out.extend_from_slice(&bytes);
+        Encoded::new(kind, bytes.into())
     }
 
     /// Decodes a frame. For each change, calls `take` with the change and its size in bytes.
@@ -93,7 +129,12 @@ impl Change {
                 let vote = whole::<proto::Vote>(bytes).map_err(bad)?;
                 Self::Vote(vote_in(&vote).map_err(bad)?)
             }
-            2 => Self::Append(Arc::new(decode_entry(bytes).map_err(bad)?)),
+            2 => {
+                let bytes = Bytes::copy_from_slice(bytes);
+                let entry = decode_entry(bytes.clone()).map_err(bad)?;
+                let record = Record::of(&entry, bytes);
+                Self::append(entry, Some(record))
+            }
             3 if bytes.is_empty() => Self::TruncateAfter(None),
             3 => {
                 let index = bytes.try_into().map_err(|_| unreadable)?;
@@ -128,8 +169,25 @@ pub(super) struct Held {
 /// An entry, and its size on disk.
 #[derive(Clone, Debug)]
 pub(super) struct Kept {
-    entry: Arc<Entry>,
+    record: Record,
+    /// The first reader takes this. Normally that is the state machine, and no other follows.
+    decoded: Option<Arc<Entry>>,
     pub(super) bytes: usize,
+}
+
+/// An entry that was read from the log. It is decoded outside of the lock.
+pub(super) enum Taken {
+    Decoded(Arc<Entry>),
+    Encoded(Bytes),
+}
+
+impl Taken {
+    pub(super) fn decode(self) -> Result<Arc<Entry>, BadRecord> {
+        match self {
+            Self::Decoded(entry) => Ok(entry),
+            Self::Encoded(bytes) => decode_entry(bytes).map(Arc::new),
+        }
+    }
 }
 
 impl Held {
@@ -167,14 +225,28 @@ impl Held {
     }
 
     /// The existing entries whose indices are in `range`.
-    pub(super) fn entries(&self, range: impl RangeBounds<u64>) -> Vec<Arc<Entry>> {
-        let entries = self.range(range);
-        entries.map(|kept| Arc::clone(&kept.entry)).collect()
+    pub(super) fn entries(&mut self, range: impl RangeBounds<u64>) -> Vec<Taken> {
+        let take = |kept: &mut Kept| match kept.decoded.take() {
+            Some(entry) => Taken::Decoded(entry),
+            None => Taken::Encoded(kept.record.bytes.clone()),
+        };
+        self.entries
+            .range_mut(self.places(range))
+            .map(take)
+            .collect()
+    }
+
+    pub(super) fn records(&self, range: Range<u64>) -> impl Iterator<Item = &Record> {
+        self.range(range).map(|kept| &kept.record)
     }
 
     fn range(&self, range: impl RangeBounds<u64>) -> vec_deque::Iter<'_, Kept> {
+        self.entries.range(self.places(range))
+    }
+
+    fn places(&self, range: impl RangeBounds<u64>) -> Range<usize> {
         let first = self.entries.front();
-        let first = first.map_or(0, |kept| kept.entry.log_id.index);
+        let first = first.map_or(0, |kept| kept.record.id.index);
         let place = |index: u64| {
             let place = usize::try_from(index.saturating_sub(first)).unwrap_or(usize::MAX);
             place.min(self.entries.len())
@@ -189,7 +261,7 @@ impl Held {
             Bound::Excluded(index) => place(*index),
             Bound::Unbounded => self.entries.len(),
         };
-        self.entries.range(start..end.max(start))
+        start..end.max(start)
     }
 
     /// The total size in bytes of all entries that this process has read or added,
@@ -216,17 +288,17 @@ impl Held {
 
     /// Returns the first entries of `range`, up to a total size of `bytes`. The first entry is
     /// returned even if it is larger than `bytes`.
-    pub(super) fn first_entries(&self, range: Range<u64>, bytes: usize) -> Vec<Arc<Entry>> {
-        let mut left = bytes;
-        let mut entries = Vec::new();
-        for kept in self.range(range) {
-            if kept.bytes > left && !entries.is_empty() {
-                break;
-            }
-            left = left.saturating_sub(kept.bytes);
-            entries.push(Arc::clone(&kept.entry));
-        }
-        entries
+    pub(super) fn first_records(
+        &self,
+        range: Range<u64>,
+        bytes: usize,
+    ) -> impl Iterator<Item = &Record> {
+        let mut total = 0;
+        let first = self.range(range).take_while(move |kept| {
+            total += kept.bytes;
+            total <= bytes.max(kept.bytes)
+        });
+        first.map(|kept| &kept.record)
     }
 
     /// The total size of the entries on disk, in bytes.
@@ -257,12 +329,16 @@ impl Held {
         match change {
             Change::Vote(vote) => self.vote = Some(vote),
             Change::Committed(committed) => self.committed = committed,
-            Change::Append(entry) if self.has_purged(entry.log_id.index) => {}
-            Change::Append(entry) => {
-                self.fits(entry.log_id.index)?;
+            Change::Append(record, _) if self.has_purged(record.id.index) => {}
+            Change::Append(record, decoded) => {
+                self.fits(record.id.index)?;
                 self.entry_bytes += bytes as u64;
                 self.appended_bytes += bytes as u64;
-                self.entries.push_back(Kept { entry, bytes });
+                self.entries.push_back(Kept {
+                    record,
+                    decoded,
+                    bytes,
+                });
             }
             Change::TruncateAfter(index) => {
                 let staying = index.map_or(0, |index| self.range(..=index).len());
@@ -285,7 +361,7 @@ impl Held {
     }
 
     fn last_entry(&self) -> Option<LogId> {
-        self.entries.back().map(|kept| kept.entry.log_id)
+        self.entries.back().map(|kept| kept.record.id)
     }
 
     fn has_purged(&self, index: u64) -> bool {
@@ -317,7 +393,7 @@ impl Held {
         let begin = self.purged.map(Change::Begin);
         let committed = Change::Committed(self.committed);
         let entries = self.entries.iter();
-        let entries = entries.map(|kept| Change::Append(Arc::clone(&kept.entry)));
+        let entries = entries.map(|kept| Change::Append(kept.record.clone(), None));
         vote.into_iter()
             .chain(begin)
             .chain([committed])

@@ -1,8 +1,8 @@
 //! Log: the interface that openraft uses to read and change the log and the vote.
 
-use std::ops::RangeBounds;
+use std::ops::{Range, RangeBounds};
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use std::{fmt, io};
@@ -12,14 +12,16 @@ use dui_managers::status::StoreMetrics;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
 use openraft::{OptionalSend, RaftTypeConfig};
+use tokio::sync::futures::Notified;
 
 use super::format::StoreFormat;
 use super::gauge::Gauge;
-use super::held::{Change, Held};
+use super::held::{Change, Held, Taken};
 use super::replace;
 use super::shared::Shared;
 use super::writer::Writer;
 use crate::lock::lock;
+use crate::record::Record;
 use crate::rpc::REQUEST_BYTES;
 use crate::types::{Entry, LogId, Types, Vote};
 
@@ -30,7 +32,14 @@ const RECORDS_BYTES: usize = REQUEST_BYTES - 1024;
 /// A group's log and vote. Clones are handles of the same store. When the last handle is dropped,
 /// the store is closed. The effect is the same as a call of [`Self::close`].
 #[derive(Clone, Debug)]
-pub struct LogStore(Arc<Owner>);
+pub struct LogStore(Arc<Owner>, Replication);
+
+/// What a handle gives to the replication of openraft.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Replication {
+    Entries,
+    Outlines,
+}
 
 /// Stops the writer when the last handle is dropped.
 #[derive(Debug, Default)]
@@ -41,6 +50,8 @@ struct Owner {
     /// The disk that stores the log. `None` for an in-memory store.
     disk: Option<Arc<dyn Disk>>,
     gauge: Gauge,
+    /// See [`LogStore::offer`].
+    offered: Mutex<Vec<Weak<Vec<Record>>>>,
     /// In simulations, the writer has no thread and is stored here.
     #[cfg(feature = "simulation")]
     writer: Mutex<Option<Writer>>,
@@ -50,7 +61,7 @@ impl LogStore {
     pub(super) fn in_memory(held: Held) -> Self {
         let mut owner = Owner::default();
         owner.shared = Arc::new(Shared::in_memory(held));
-        Self(Arc::new(owner))
+        Self(Arc::new(owner), Replication::Entries)
     }
 
     /// Creates a store on disk and starts its writer. `sync` is the duration of the last
@@ -70,11 +81,12 @@ impl LogStore {
             thread: Mutex::new(None),
             disk: Some(disk),
             gauge,
+            offered: Mutex::default(),
             #[cfg(feature = "simulation")]
             writer: Mutex::new(None),
         };
         owner.start(writer)?;
-        Ok(Self(Arc::new(owner)))
+        Ok(Self(Arc::new(owner), Replication::Entries))
     }
 
     /// Returns a copy of the log and the vote. The copy contains all acknowledged changes,
@@ -92,11 +104,67 @@ impl LogStore {
     /// Returns the records from `index` up to the last record that is known to be
     /// committed.
     pub(crate) fn committed_from(&self, index: u64) -> Vec<Arc<Entry>> {
-        let committed = |held: &Held| {
+        let committed = |held: &mut Held| {
             let last = held.committed()?.index;
             Some(held.entries(index..=last))
         };
-        self.0.shared.look(committed).unwrap_or_default()
+        // If this fails, openraft reads the remaining records, and gets the error.
+        let taken = self
+            .0
+            .shared
+            .read(committed)
+            .ok()
+            .flatten()
+            .into_iter()
+            .flatten();
+        taken.map_while(|entry| entry.decode().ok()).collect()
+    }
+
+    /// A handle that gives only [outlines](Record::outline) to the replication of openraft. The
+    /// network then sends the [records](Self::records), so no entry is cloned or encoded again.
+    pub(crate) fn outlining(&self) -> Self {
+        Self(self.0.clone(), Replication::Outlines)
+    }
+
+    /// The records with the ids of these consecutive entries. `None` if one has left the log.
+    pub(crate) fn records(&self, outlines: &[Entry]) -> Option<Vec<Record>> {
+        let first = outlines.first().map_or(0, |entry| entry.log_id.index);
+        let indexes = first..first + outlines.len() as u64;
+        let records: Vec<_> = self
+            .0
+            .shared
+            .look(|held| held.records(indexes).cloned().collect());
+        let ids = outlines.iter().map(|entry| entry.log_id);
+        ids.eq(records.iter().map(|it| it.id)).then_some(records)
+    }
+
+    /// Whether the records with these indexes have more than this size together.
+    pub(crate) fn exceeds(&self, indexes: Range<u64>, bytes: usize) -> bool {
+        let spend = |left: usize, record: &Record| left.checked_sub(record.bytes.len());
+        self.0
+            .shared
+            .look(|held| held.records(indexes).try_fold(bytes, spend).is_none())
+    }
+
+    /// Offers consecutive records from a leader. If openraft appends their entries while the result
+    /// is alive, the log keeps these bytes. Records with equal ids are equal (Raft, section 5.3).
+    pub(crate) fn offer(&self, mut records: Vec<Record>) -> Option<Arc<Vec<Record>>> {
+        // No leader has written the first record: each founder writes its own.
+        records.retain(|record| record.id.index > 0);
+        records.first()?;
+        let (records, mut offered) = (Arc::new(records), lock(&self.0.offered));
+        offered.retain(|offer| offer.strong_count() > 0);
+        offered.push(Arc::downgrade(&records));
+        Some(records)
+    }
+
+    pub(crate) fn committed(&self) -> Option<LogId> {
+        self.0.shared.look(Held::committed)
+    }
+
+    /// Completes at the first change of the log or the commit index after this call.
+    pub(crate) fn changed(&self) -> Notified<'_> {
+        self.0.shared.changed.notified()
     }
 
     /// The total size in bytes of all records that this process has read from its log or added to
@@ -252,22 +320,33 @@ impl RaftLogReader<Types> for LogStore {
     where
         RB: RangeBounds<u64> + Clone + fmt::Debug + OptionalSend,
     {
-        // `read` clones only the `Arc`s. The entries themselves are copied after the lock
-        // is released.
         let entries = self.0.shared.read(|held| held.entries(range))?;
-        Ok(entries.iter().map(|entry| (**entry).clone()).collect())
+        let decode = |entry: Taken| {
+            entry
+                .decode()
+                .map(Arc::unwrap_or_clone)
+                .map_err(io::Error::other)
+        };
+        entries.into_iter().map(decode).collect()
     }
 
     /// Returns the first records of `start..end`, up to the size limit of one request to another
     /// manager.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        let first = |held: &Held| held.first_entries(start..end, RECORDS_BYTES);
-        let entries = self.0.shared.read(first)?;
-        Ok(entries.iter().map(|entry| (**entry).clone()).collect())
+        let outlines: Vec<_> = self.0.shared.read(|held| {
+            let first = held.first_records(start..end, RECORDS_BYTES);
+            first.map(Record::outline).collect()
+        })?;
+        match outlines.last() {
+            Some(last) if self.1 == Replication::Entries => {
+                self.try_get_log_entries(start..=last.log_id.index).await
+            }
+            _ => Ok(outlines),
+        }
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
-        self.0.shared.read(Held::vote)
+        self.0.shared.read(|held| held.vote())
     }
 }
 
@@ -294,7 +373,7 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
-        self.0.shared.read(Held::committed)
+        self.0.shared.read(|held| held.committed())
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()>
@@ -302,7 +381,20 @@ impl RaftLogStorage<Types> for LogStore {
         I: IntoIterator<Item = <Types as RaftTypeConfig>::Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let entries = entries.into_iter().map(Arc::new).map(Change::Append);
+        let offered: Vec<_> = lock(&self.0.offered)
+            .iter()
+            .filter_map(Weak::upgrade)
+            .collect();
+        let entries = entries.into_iter().map(|entry| {
+            let received = offered.iter().rev().find_map(|records| {
+                let place = entry.log_id.index.checked_sub(records.first()?.id.index)?;
+                records
+                    .get(place as usize)
+                    .filter(|it| it.id == entry.log_id)
+                    .cloned()
+            });
+            Change::append(entry, received)
+        });
         self.0.shared.change(entries.collect(), callback)
     }
 

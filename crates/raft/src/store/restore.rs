@@ -124,7 +124,7 @@ pub(crate) fn remains(disk: &dyn Disk) -> std::io::Result<(BTreeMap<u64, Arc<Ent
     for name in file::files_in(&disk.list()?).values() {
         let mut take = |change, _| {
             match change {
-                Change::Append(entry) => drop(records.insert(entry.log_id.index, entry)),
+                Change::Append(_, Some(entry)) => drop(records.insert(entry.log_id.index, entry)),
                 Change::TruncateAfter(last) => {
                     drop(records.split_off(&last.map_or(0, |last| last + 1)))
                 }

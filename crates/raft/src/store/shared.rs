@@ -15,15 +15,16 @@ use dui_core::Histogram;
 use dui_disk::BODY_BYTES_MAX;
 use dui_managers::status::StoreMetrics;
 use openraft::storage::IOFlushed;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::error::remedy;
 use super::format::StoreFormat;
-use super::held::{Change, Held};
+use super::held::{Change, Encoded, Held};
 use super::purged;
 use crate::bugs::Bug;
 use crate::lock::lock;
-use crate::types::{LogId, Types, version_of};
+use crate::types::{LogId, Types};
 
 /// The maximum size of a frame, in bytes. A frame can be larger only if a single change exceeds
 /// this size.
@@ -47,7 +48,9 @@ pub(super) struct Shared {
     /// Notified when the writer has something to do.
     work: Condvar,
     #[cfg(feature = "simulation")]
-    simulated_work: tokio::sync::Notify,
+    simulated_work: Notify,
+    /// Notified when the log or the commit index has changed in memory.
+    pub(super) changed: Notify,
     /// The directory of the store, for the error messages of the writer.
     place: String,
     /// Whether the store has a disk. Without a disk, each change completes at once.
@@ -73,7 +76,9 @@ struct State {
 #[derive(Default)]
 pub(super) struct Frame {
     /// The encoded changes. Empty if the frame has callbacks but no changes.
-    pub(super) body: Vec<u8>,
+    pub(super) body: Vec<Encoded>,
+    /// The size of the body.
+    pub(super) bytes: usize,
     /// The number of log entries in this frame.
     pub(super) records: u64,
     pub(super) waiting: Vec<IOFlushed<Types>>,
@@ -82,7 +87,7 @@ pub(super) struct Frame {
 impl fmt::Debug for Frame {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Frame")
-            .field("bytes", &self.body.len())
+            .field("bytes", &self.bytes)
             .field("records", &self.records)
             .field("waiting", &self.waiting.len())
             .finish()
@@ -163,13 +168,13 @@ impl Shared {
     ///
     /// # Errors
     /// The store has failed.
-    pub(super) fn read<T>(&self, look: impl FnOnce(&Held) -> T) -> io::Result<T> {
-        let state = lock(&self.state);
+    pub(super) fn read<T>(&self, look: impl FnOnce(&mut Held) -> T) -> io::Result<T> {
+        let mut state = lock(&self.state);
         match &state.failed {
             // Refuse reads after a failure, because the memory may contain changes that were never
             // written to the disk.
             Some(failure) => Err(failure.error()),
-            None => Ok(look(&state.held)),
+            None => Ok(look(&mut state.held)),
         }
     }
 
@@ -185,6 +190,7 @@ impl Shared {
         state.writable()?;
         state.committed_changed = true;
         let applied = state.held.apply(Change::Committed(committed), 0);
+        self.changed.notify_waiters();
         applied.map(drop).map_err(refused)
     }
 
@@ -222,40 +228,33 @@ impl Shared {
     }
 
     fn take(&self, changes: Vec<Change>) -> io::Result<MutexGuard<'_, State>> {
-        let mut bytes = Vec::new();
-        let mut lengths = Vec::with_capacity(changes.len());
-        for change in &changes {
-            let before = bytes.len();
-            change.encode(&mut bytes);
-            let length = bytes.len() - before;
+        let encoded: Vec<_> = changes.iter().map(Change::encoded).collect();
+        for length in encoded.iter().map(Encoded::len) {
             if length > CHANGE_BYTES_MAX {
                 let reason =
                     format!("an entry of {length} bytes; the log takes up to {CHANGE_BYTES_MAX}");
                 return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
             }
-            lengths.push(length);
         }
 
         let mut state = lock(&self.state);
         state.writable()?;
         state.held.check(&changes)?;
-        let mut rest = bytes.as_slice();
-        for (change, length) in changes.into_iter().zip(lengths) {
-            let is_record = matches!(change, Change::Append(_));
-            if let Change::Append(entry) = &change {
-                self.format.raise(version_of(entry));
+        for (change, encoded) in changes.into_iter().zip(encoded) {
+            let (is_record, length) = (matches!(change, Change::Append(..)), encoded.len());
+            if let Change::Append(record, _) = &change {
+                self.format.raise(record.version);
             }
             purged::free(state.held.apply(change, length).map_err(refused)?);
-            let (bytes, behind) = rest.split_at(length);
-            rest = behind;
             if self.durable {
                 let frame = state.frame_for(length);
-                frame.body.extend_from_slice(bytes);
+                frame.push(encoded);
                 frame.records += u64::from(is_record);
             } else {
                 state.counts.records += u64::from(is_record);
             }
         }
+        self.changed.notify_waiters();
         Ok(state)
     }
 
@@ -320,7 +319,7 @@ impl State {
     /// Returns the last frame of the queue. If this frame has no space for a change of the size
     /// `bytes`, a new frame is added first.
     fn frame_for(&mut self, bytes: usize) -> &mut Frame {
-        let used = self.last_frame().body.len();
+        let used = self.last_frame().bytes;
         if used > 0 && used + bytes > FRAME_BYTES {
             self.queue.push(Frame::default());
         }
@@ -334,10 +333,10 @@ impl Held {
     fn check(&self, changes: &[Change]) -> io::Result<()> {
         let mut before = None;
         for change in changes {
-            let Change::Append(entry) = change else {
+            let Change::Append(record, _) = change else {
                 continue;
             };
-            let index = entry.log_id.index;
+            let index = record.id.index;
             match before {
                 None => self.fits(index).map_err(refused)?,
                 Some(before) if index.checked_sub(1) != Some(before) => {
@@ -375,7 +374,7 @@ impl Shared {
         }
         if mem::take(&mut state.committed_changed) || last {
             let committed = Change::Committed(state.held.committed());
-            committed.encode(&mut state.last_frame().body);
+            state.last_frame().push(committed.encoded());
         }
         let is_full = is_full(state.held.entry_bytes()) && !last;
         Work {
@@ -431,6 +430,11 @@ impl Shared {
 }
 
 impl Frame {
+    fn push(&mut self, change: Encoded) {
+        self.bytes += change.len();
+        self.body.push(change);
+    }
+
     /// Calls the callbacks of all waiting callers.
     pub(super) fn complete(self, failure: Option<&Failure>) {
         for callback in self.waiting {

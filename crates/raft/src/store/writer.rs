@@ -17,7 +17,7 @@ use dui_disk::{Disk, Missing, is_full, is_out_of_files};
 
 use super::end::End;
 use super::file::{self, NEXT, Newest, Prepared};
-use super::held::Held;
+use super::held::{Encoded, Held};
 use super::shared::{Frame, Shared};
 
 /// The maximum size in bytes of a frame that `bodies_of` creates. A frame can be larger only if a
@@ -158,14 +158,18 @@ impl Writer {
             0,
             "each frame is synced before the next: otherwise a crash tears more than the last"
         );
-        if let Err(error) = self.file.appender.make_room(file::AHEAD_BYTES) {
+        // Zeros ahead of large frames would double the bytes that the disk writes.
+        if frame.bytes < file::AHEAD_BYTES / 2
+            && let Err(error) = self.file.appender.make_room(file::AHEAD_BYTES)
+        {
             return Err(("writing failed", error));
         }
         self.file
             .follow(&shared.format)
             .map_err(|error| ("writing failed", error))?;
         let before = self.file.appender.end();
-        if let Err(error) = self.file.appender.write(&frame.body) {
+        let pieces: Vec<_> = frame.body.iter().flat_map(Encoded::pieces).collect();
+        if let Err(error) = self.file.appender.write_pieces(&pieces) {
             // After a disk-full error, the contents of the file are still known, because the frame
             // was not written. So it is safe to truncate the file. This frees space for the node's
             // other files.

@@ -13,7 +13,7 @@ use openraft::network::{RPCOption, RaftNetworkFactory};
 use openraft::raft::SnapshotResponse;
 use tokio::sync::watch;
 
-use super::super::network::Network;
+use super::super::link::Network;
 use super::super::{Lane, ResponseFuture, Transport, Unreached};
 use super::*;
 use crate::rpc::{NOT_SAVED, REQUEST_BYTES, Request, Response};
@@ -114,6 +114,7 @@ async fn send(to: &Arc<Follower>, bytes: &[u8]) -> Result<(), RPCError<Types>> {
         agreed: watch::channel(Agreed::default()).1,
         peers: Arc::default(),
         checks: Arc::default(),
+        log: crate::store::in_memory().log,
     };
     let kind = ManagerKind { ephemeral: false };
     let link = network.new_snapshot_client(RaftId(BO), &kind).await;
@@ -196,18 +197,26 @@ async fn a_manager_that_knows_no_parts_gets_a_large_snapshot_in_one_request() {
     assert!(*bo.installed.lock().unwrap() == [bytes]);
 }
 
-#[tokio::test]
-async fn after_a_lost_part_the_sender_starts_again() {
+#[tokio::test(start_paused = true)]
+async fn after_a_lost_part_the_sender_resumes() {
     let bo = Arc::new(Follower {
         lost: 3,
         ..Follower::default()
     });
     let bytes = snapshot(5 << 20);
-    send(&bo, &bytes).await.unwrap_err();
-    assert!(bo.installed.lock().unwrap().is_empty());
     send(&bo, &bytes).await.unwrap();
     assert!(*bo.installed.lock().unwrap() == [bytes]);
-    assert_eq!(bo.sizes().len(), 2 + 6);
+    assert_eq!(bo.sizes().len(), 6);
+}
+
+#[tokio::test]
+async fn a_part_that_arrives_again_is_confirmed_and_changes_nothing() {
+    let parts = Parts::default();
+    let take = |part| parts.take(ANN, &vote(), &SnapshotMeta::default(), part);
+    for (offset, bytes) in [(0, b"ab"), (2, b"cd"), (2, b"cd"), (0, b"ab")] {
+        assert_eq!(take(part(1, offset, bytes)), Ok(None));
+    }
+    assert_eq!(take(part(1, 4, b".")).unwrap().unwrap().concat(), b"abcd.");
 }
 
 #[tokio::test]

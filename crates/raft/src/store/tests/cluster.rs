@@ -51,7 +51,10 @@ impl Transport for TestTransport {
         let group =
             group.filter(|group| !half_changed || !group.watch_status().status().is_changing());
         if group.is_some() {
-            cluster.largest.fetch_max(call.len(), Ordering::Relaxed);
+            // The size of a fragment depends on the timing, so count its whole call.
+            let fragment = Call::decode(&call).unwrap().unwrap().fragment;
+            let bytes = fragment.map_or(call.len(), |it| it.length as usize);
+            cluster.largest.fetch_max(bytes, Ordering::Relaxed);
         }
         let takes = *cluster.log_call_takes.lock().unwrap();
         let answering = async move {

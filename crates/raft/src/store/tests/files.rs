@@ -1,7 +1,7 @@
 //! Tests for the files of a log and its snapshot: when they are created and
 //! removed, and how files of version 1 are read.
 
-use std::sync::{Arc, mpsc};
+use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use dui_disk::memory::Memory;
 use dui_disk::{Disk, Format, Header};
 use dui_managers::version::ClusterVersion;
 use openraft::EntryPayload;
-use openraft::storage::RaftLogStorage;
+use openraft::storage::{RaftLogReader, RaftLogStorage};
 
 use super::super::file::{FORMAT, Prepared, WHOLE, name_of};
 use super::super::format::StoreFormat;
@@ -31,8 +31,9 @@ fn other_tasks_and_the_writer_go_on_while_purged_entries_are_freed() {
             let history = live(&mut log, &[Step::Append(1_000, 1_000)]).await;
             let last = history.now().last().unwrap();
             log.save_committed(Some(last)).await.unwrap();
-            let entries: Vec<_> = log.committed_from(0).iter().map(Arc::downgrade).collect();
-            let left = || entries.iter().filter(|it| it.strong_count() > 0).count();
+            let entries = log.try_get_log_entries(..).await.unwrap();
+            let records = log.records(&entries).unwrap();
+            let left = || records.iter().filter(|it| !it.bytes.is_unique()).count();
             log.purge(last).await.unwrap();
             log.close();
             assert_eq!(left(), 1_000, "the caller and the writer free none");
@@ -158,7 +159,7 @@ fn a_log_of_version_1_is_read_and_replaced() {
         ..FORMAT
     };
     let entries = [entry(1, 7, 20), entry(3, 8, 20)];
-    let appended = entries.clone().map(|entry| Change::Append(Arc::new(entry)));
+    let appended = entries.clone().map(|entry| Change::append(entry, None));
     let [first, second] = appended;
     let live = [
         Change::Vote(vote(3)),

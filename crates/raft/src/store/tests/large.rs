@@ -65,6 +65,7 @@ async fn a_log_of_many_bytes_is_replaced_by_a_snapshot_which_a_new_manager_gets_
     // Write more records, so that the leader purges the start of its log. Otherwise, the
     // new manager would get records instead of a snapshot.
     write(&leader, 20, 1_000_000).await;
+    until("the start is purged", || leader.stopped().log.purged()).await;
 
     cluster.add(NEW).await;
     let kind = ManagerKind { ephemeral: false };

@@ -454,7 +454,7 @@ fn removed_entries_are_not_freed_while_the_log_is_locked() {
     for (change, count) in truncations.into_iter().chain([purge]) {
         let mut held = Held::default();
         for index in 5..10 {
-            let append = Change::Append(Arc::new(entry(1, index, 1)));
+            let append = Change::append(entry(1, index, 1), None);
             held.apply(append, 1).unwrap();
         }
         let gone = held.apply(change, 0).unwrap();

@@ -1,0 +1,171 @@
+//! Transfer: sends calls to one manager within its [window](super::window), and returns the
+//! responses in the same order.
+//!
+//! A call that is large for the link is cut into [fragments](super::fragments), and the receiver
+//! confirms each of them. A transfer fails when no response arrives for a while. Its total duration
+//! has no limit.
+
+use std::collections::VecDeque;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures_util::stream::{FuturesOrdered, StreamExt};
+use openraft::base::BoxFuture;
+use tokio::time::{Instant, timeout_at};
+
+use super::fragments::Cutter;
+use super::link::{Link, RpcResult, unreachable};
+use super::transport::Unreached;
+use super::window::Window;
+use crate::bugs::CopyBug;
+use crate::rpc::Response;
+
+/// The receiver handles 64 requests of a connection at once, and others use the connection too.
+const FLIGHTS_MAX: usize = 56;
+/// A request gets at least this time for each byte, which is enough at 1 Mbit/s. That matters for
+/// an older manager, which takes no fragments.
+const BYTE_TIME: Duration = Duration::from_micros(9);
+
+/// The response to a flight, and the time that it took.
+type Arrival = (Result<Vec<u8>, Unreached>, Duration);
+
+/// The calls that are on their way to one manager.
+pub(super) struct Transfer<'a> {
+    link: &'a Link,
+    /// The longest time from one response to the next.
+    patience: Duration,
+    progressed: Instant,
+    /// The rest of the latest call.
+    unsent: Option<Cutter>,
+    flights: VecDeque<Flight>,
+    arrivals: FuturesOrdered<BoxFuture<'static, Arrival>>,
+    bytes: usize,
+    /// The response to the oldest call. It comes with the fragment that arrives last.
+    response: Option<Response>,
+}
+
+/// A request without a response: a whole call, or a fragment.
+struct Flight {
+    bytes: usize,
+    /// Its bytes, and those that were ahead of it when it left.
+    in_flight: usize,
+    patience: Duration,
+    ends_call: bool,
+}
+
+impl<'a> Transfer<'a> {
+    pub(super) fn new(link: &'a Link, patience: Duration) -> Self {
+        Self {
+            link,
+            patience,
+            progressed: Instant::now(),
+            unsent: None,
+            flights: VecDeque::new(),
+            arrivals: FuturesOrdered::new(),
+            bytes: 0,
+            response: None,
+        }
+    }
+
+    /// Sends a single call.
+    pub(super) async fn ask(mut self, call: Vec<u8>) -> RpcResult<Response> {
+        self.push(call);
+        loop {
+            if let Some(response) = self.advance().await? {
+                return Ok(response);
+            }
+        }
+    }
+
+    /// `None` for an older manager.
+    pub(super) fn window(&self) -> Option<Window> {
+        self.link.network.peers.window(self.link.to)
+    }
+
+    /// Whether [`Self::push`] may be called.
+    pub(super) fn has_room(&self) -> bool {
+        self.unsent.is_none() && self.is_open()
+    }
+
+    fn is_open(&self) -> bool {
+        self.flights.len() < FLIGHTS_MAX && self.window().is_none_or(|it| self.bytes < it.bytes())
+    }
+
+    fn fragment_bytes(&self) -> usize {
+        let window = self.window().filter(|_| !CopyBug::FloodedLink.is_made());
+        window.map_or(usize::MAX, |it| it.bytes() / 2)
+    }
+
+    pub(super) fn push(&mut self, call: Vec<u8>) {
+        assert!(self.unsent.is_none(), "the caller waits for room");
+        if call.len() <= self.fragment_bytes() {
+            return self.launch(call, true);
+        }
+        let number = self.link.network.sendings.fetch_add(1, Ordering::Relaxed);
+        self.unsent = Some(Cutter::new(number, call));
+    }
+
+    /// Waits for the next response. Returns `None` if the oldest call has further fragments. This
+    /// future can be dropped without a loss. After an error, the transfer is of no further use.
+    pub(super) async fn advance(&mut self) -> RpcResult<Option<Response>> {
+        while self.is_open()
+            && let Some(cutter) = self.unsent.take()
+        {
+            let (fragment, rest) = cutter.cut(self.fragment_bytes());
+            self.launch(fragment.encoded(self.link.network.cluster), rest.is_none());
+            self.unsent = rest;
+        }
+        let Some(oldest) = self.flights.front() else {
+            return std::future::pending().await;
+        };
+        let arrival = timeout_at(self.progressed + oldest.patience, self.arrivals.next()).await;
+        let (peers, to) = (&self.link.network.peers, self.link.to);
+        let (bytes, took, flight) = match (arrival, self.flights.pop_front()) {
+            (Ok(Some((Ok(bytes), took))), Some(flight)) => (bytes, took, flight),
+            (failure, _) => {
+                peers.update_window(to, Window::handle_failure);
+                return Err(match failure {
+                    Ok(Some((Err(unreached), _))) => unreachable(unreached),
+                    _ => unreachable("the transfer makes no progress"),
+                });
+            }
+        };
+        self.progressed = Instant::now();
+        self.bytes -= flight.bytes;
+        let reply = self.link.hear(&bytes);
+        if let Some(held_us) = reply.held_us {
+            let delay = took.saturating_sub(Duration::from_micros(held_us));
+            peers.update_window(to, |it| {
+                it.handle_response(flight.bytes, flight.in_flight, delay)
+            });
+        }
+        if !reply.is_incomplete {
+            self.response = Some(Response::decode(&bytes).map_err(unreachable)?);
+        }
+        if !flight.ends_call {
+            return Ok(None);
+        }
+        let response = self.response.take().map(Some);
+        response.ok_or_else(|| unreachable("it has lost a fragment"))
+    }
+
+    fn launch(&mut self, request: Vec<u8>, ends_call: bool) {
+        let (bytes, began) = (request.len(), Instant::now());
+        if self.flights.is_empty() {
+            self.progressed = began;
+        }
+        self.bytes += bytes;
+        self.flights.push_back(Flight {
+            bytes,
+            in_flight: self.bytes,
+            patience: self.patience.max(BYTE_TIME * bytes as u32),
+            ends_call,
+        });
+        // The transport must not give up while the requests ahead of this one make progress.
+        let limit = self.flights.iter().map(|it| it.patience).sum();
+        let Link { network, to, lane } = self.link;
+        let calling = network.transport.call(*to, *lane, request, limit);
+        let arrival = async move { (calling.await, began.elapsed()) };
+        self.arrivals.push_back(Box::pin(arrival));
+    }
+}
