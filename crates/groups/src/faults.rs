@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_kv::{Change, DeleteRangeRequest};
 use dui_raft::simulation::spawn;
 use tokio::time::{Instant, timeout};
 
@@ -14,6 +15,8 @@ use crate::world::{MANAGERS, Trouble, World};
 
 /// The duration of the phase in which faults happen.
 const TROUBLE: Duration = Duration::from_secs(15);
+/// The phase lasts up to three times as long, until the clients have done this many operations.
+const OPERATIONS_MIN: usize = 150;
 /// The longest pause between two faults, in ms.
 const EVERY_MS: u64 = 900;
 /// A faulty disk completes at most this many operations before it fails.
@@ -21,17 +24,26 @@ const CALLS: u64 = 12;
 /// The upper limit for the free space on a nearly full disk, in bytes. A log often fits into this
 /// space, but a snapshot does not fit.
 const SPACE_BYTES: u64 = 64 << 10;
+/// The largest record on a bad link, in bytes. It needs several fragments.
+const BALLAST_BYTES: u64 = 60_000;
 /// The longest time to wait for a change of the voters.
 pub(crate) const CHANGE_MAX: Duration = Duration::from_secs(3);
 
 /// Causes one fault after another. Ends early if a rule is broken.
 pub(crate) async fn happen(world: &Arc<World>) {
     let began = Instant::now();
-    while began.elapsed() < TROUBLE && !world.record().is_broken() {
+    let duration = || match world.record().operations() {
+        ..OPERATIONS_MIN => 3 * TROUBLE,
+        _ => TROUBLE,
+    };
+    while began.elapsed() < duration() && !world.record().is_broken() {
         world.wait(EVERY_MS).await;
         if world.below(2) == 0 {
             world.tell("the network and the disks work");
             *world.trouble() = Trouble::default();
+        }
+        if world.below(4) == 0 {
+            spawn(strain_link(world.clone()));
         }
         if let Some(victim) = world.any() {
             strike(world, victim);
@@ -82,6 +94,32 @@ fn strike(world: &Arc<World>, victim: Arc<Process>) {
             spawn(replace_leader(world.clone(), victim));
         }
     }
+}
+
+/// Makes the link of a leader thin or lets it reorder, and sends a large record through it.
+async fn strain_link(world: Arc<World>) {
+    let Some(leader) = world.leader() else {
+        return;
+    };
+    if world.below(2) == 0 {
+        let rate = 1 + world.below(10);
+        world.tell(&format!("{} sends {rate} Mbit/s", leader.id.0));
+        world.trouble().thin.insert(leader.id, rate);
+    } else {
+        world.tell(&format!("the messages of {} are reordered", leader.id.0));
+        world.trouble().reordered.insert(leader.id);
+    }
+    let _ = leader
+        .write(ballast(1 + world.below(BALLAST_BYTES) as usize))
+        .await;
+}
+
+/// A change of this size that changes nothing.
+pub(crate) fn ballast(bytes: usize) -> Change {
+    Change::Delete(DeleteRangeRequest {
+        key: vec![b'~'; bytes],
+        ..DeleteRangeRequest::default()
+    })
 }
 
 /// Drops all messages from a manager, or all messages to it, or both.

@@ -9,6 +9,9 @@ mod damage;
 mod faults;
 mod lessee;
 mod life;
+mod link;
+#[cfg(test)]
+mod link_tests;
 mod process;
 mod readiness;
 mod record;

@@ -84,6 +84,11 @@ fn a_write_that_is_acknowledged_before_the_sync_is_found() {
 }
 
 #[test]
+fn a_response_that_passes_for_the_whole_window_is_found() {
+    is_found("acknowledged-window", &["registers", "revisions"]);
+}
+
+#[test]
 fn a_lease_that_starts_anew_at_each_leader_is_found() {
     is_found("lease-restart", &["leases"]);
 }

@@ -43,13 +43,14 @@ pub(crate) enum Mistake {
 }
 
 impl Mistake {
-    pub(crate) const ALL: [Self; 14] = [
+    pub(crate) const ALL: [Self; 15] = [
         Self::Group("skipped-read-index", Bug::SkippedReadIndex),
         Self::Group("leader-restore", Bug::LeaderRestore),
         Self::Group("early-acknowledgement", Bug::EarlyAcknowledgement),
         Self::LeaseRestart,
         Self::Copy("unapplied-read", CopyBug::UnappliedRead),
         Self::Copy("minority-read", CopyBug::MinorityRead),
+        Self::Copy("acknowledged-window", CopyBug::AcknowledgedWindow),
         Self::Copy("trusted-tail", CopyBug::TrustedTail),
         Self::Copy("forgetful-vote", CopyBug::ForgetfulVote),
         Self::Copy("ignored-hash", CopyBug::IgnoredHash),
@@ -79,8 +80,12 @@ pub(crate) struct Played {
     pub(crate) broken: Vec<Broken>,
 }
 
-/// Runs the trial of this seed.
-pub(crate) fn play(seed: u64, mistake: Option<Mistake>) -> Played {
+/// Runs `work` in virtual time, in the world of this seed.
+pub(crate) fn simulate<T>(
+    seed: u64,
+    mistake: Option<Mistake>,
+    work: impl AsyncFnOnce(Arc<World>) -> T,
+) -> T {
     Bug::make(match mistake {
         Some(Mistake::Group(_, bug)) => Some(bug),
         _ => None,
@@ -94,8 +99,14 @@ pub(crate) fn play(seed: u64, mistake: Option<Mistake>) -> Played {
     let runtime = runtime.enable_time().start_paused(true).build();
     let runtime = runtime.expect("a runtime without sockets needs nothing");
     runtime.block_on(seeded(seed, async {
+        work(Arc::new(World::new(seed, renews_leases))).await
+    }))
+}
+
+/// Runs the trial of this seed.
+pub(crate) fn play(seed: u64, mistake: Option<Mistake>) -> Played {
+    simulate(seed, mistake, async |world| {
         let began = Instant::now();
-        let world = Arc::new(World::new(seed, renews_leases));
         if let Err(broken) = run(&world).await {
             for process in world.processes() {
                 world.tell(&format!(
@@ -114,15 +125,12 @@ pub(crate) fn play(seed: u64, mistake: Option<Mistake>) -> Played {
             story: record.story().to_vec(),
             broken: record.judge(),
         }
-    }))
+    })
 }
 
 async fn run(world: &Arc<World>) -> Result<(), Broken> {
     if world.theme == Theme::Upgrade {
         upgrade::prepare(world);
-    }
-    for id in MANAGERS {
-        spawn(supervise(world.clone(), id));
     }
     found(world).await?;
     let mut clients = start_clients(world);
@@ -162,8 +170,11 @@ async fn run(world: &Arc<World>) -> Result<(), Broken> {
     Ok(())
 }
 
-/// Creates the group, and waits for its first leader.
-async fn found(world: &Arc<World>) -> Result<(), Broken> {
+/// Starts the managers, creates the group, and waits for its first leader.
+pub(crate) async fn found(world: &Arc<World>) -> Result<(), Broken> {
+    for id in MANAGERS {
+        spawn(supervise(world.clone(), id));
+    }
     let run = async || world.processes().len() == MANAGERS.len();
     until("the managers run", run).await?;
     for id in FOUNDERS {
@@ -213,7 +224,7 @@ async fn has_no_lease(world: &World) -> bool {
 }
 
 /// Whether all voters are fit, at the newest version, and have applied the last record of the leader.
-fn is_settled(world: &World) -> bool {
+pub(crate) fn is_settled(world: &World) -> bool {
     let Some(leader) = world.leader() else {
         return false;
     };

@@ -1,5 +1,5 @@
 //! Wire: transports the requests of one simulated manager to the other managers. Requests can be
-//! lost, delayed or repeated.
+//! lost, delayed, reordered or repeated.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -52,7 +52,7 @@ impl Transport for Wire {
 impl Wire {
     async fn ask(self, to: NodeId, request: Vec<u8>, usual_ms: u64) -> Option<Vec<u8>> {
         let world = self.world.upgrade().filter(|_| !self.life.is_over())?;
-        world.travel(self.from, to, usual_ms).await;
+        world.travel(self.from, to, request.len(), usual_ms).await;
         if world.repeats() {
             spawn(repeat(world.clone(), self.from, to, request.clone()));
         }
@@ -63,7 +63,7 @@ impl Wire {
             Theme::Upgrade => upgrade::judge(&world, &process),
             _ => readiness::judge(&world, &process),
         }
-        world.travel(to, self.from, usual_ms).await;
+        world.travel(to, self.from, answer.len(), usual_ms).await;
         Some(answer)
     }
 }

@@ -11,6 +11,7 @@ use dui_managers::version::ClusterVersion;
 use dui_sim::Dice;
 use tokio::time::sleep;
 
+use crate::link::Link;
 use crate::process::Process;
 use crate::record::Record;
 use crate::theme::Theme;
@@ -23,6 +24,8 @@ pub(crate) const FOUNDERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
 /// The longest delay of a late message, in ms.
 const LATE_MS: u64 = 300;
+/// The longest further delay of each message on a link that reorders, in ms.
+const REORDERED_MS: u64 = 100;
 /// The longest duration of a sync on a normal disk, in ms. A sync is often slower than the delivery
 /// of a message. This helps to find the bug that a manager answers before its sync has finished. A
 /// power failure can then destroy the acknowledged data, and the trial detects the loss.
@@ -39,6 +42,12 @@ const TWICE_PPM: u32 = 10_000;
 pub(crate) struct Trouble {
     /// Pairs of managers. Messages from the first manager of a pair do not reach the second.
     pub(crate) cut: BTreeSet<(NodeId, NodeId)>,
+    /// These managers send at most this many Mbit/s.
+    pub(crate) thin: BTreeMap<NodeId, u64>,
+    /// The messages of these managers overtake each other all the time.
+    pub(crate) reordered: BTreeSet<NodeId>,
+    /// If this is set, a message takes half of it and a sync takes 1 ms, instead of random times.
+    pub(crate) round_trip: Option<Duration>,
     /// The disks of these managers are slow.
     pub(crate) slow: BTreeSet<NodeId>,
     /// The disks of these managers finish no write.
@@ -57,6 +66,7 @@ pub(crate) struct World {
     damaged: Mutex<Option<NodeId>>,
     binaries: Mutex<BTreeMap<NodeId, ClusterVersion>>,
     dice: Mutex<Dice>,
+    links: Mutex<BTreeMap<NodeId, Link>>,
     running: Mutex<BTreeMap<NodeId, Arc<Process>>>,
     trouble: Mutex<Trouble>,
     record: Mutex<Record>,
@@ -74,6 +84,7 @@ impl World {
             damaged: Mutex::default(),
             binaries: Mutex::default(),
             dice: Mutex::new(Dice::new(seed)),
+            links: Mutex::default(),
             running: Mutex::default(),
             trouble: Mutex::default(),
             record: Mutex::new(Record::new()),
@@ -156,16 +167,25 @@ impl World {
         if self.trouble().hung.contains(&id) {
             return Duration::from_secs(3_600);
         }
+        if self.trouble().round_trip.is_some() {
+            return Duration::from_millis(1);
+        }
         let is_slow = lock(&self.trouble).slow.contains(&id);
         let most_ms = if is_slow { SLOW_SYNC_MS } else { SYNC_MS };
         Duration::from_millis(1 + self.below(most_ms))
     }
 
+    pub(crate) fn links(&self) -> MutexGuard<'_, BTreeMap<NodeId, Link>> {
+        lock(&self.links)
+    }
+
     /// Waits until a message arrives. `usual_ms` is the longest usual delay. If
     /// the message is lost, this never returns.
-    pub(crate) async fn travel(&self, from: NodeId, to: NodeId, usual_ms: u64) {
+    pub(crate) async fn travel(&self, from: NodeId, to: NodeId, bytes: usize, usual_ms: u64) {
+        let rate = self.trouble().thin.get(&from).copied();
+        let queued = self.links().entry(from).or_default().send(bytes, rate);
         match self.delay(from, to, usual_ms) {
-            Some(delay) => sleep(delay).await,
+            Some(delay) => sleep(queued + delay).await,
             None => std::future::pending().await,
         }
     }
@@ -177,7 +197,16 @@ impl World {
         }
         let is_late = self.happens(LATE_PPM);
         let most_ms = if is_late { LATE_MS } else { usual_ms };
-        Some(Duration::from_millis(1 + self.below(most_ms)))
+        let random = |most_ms| Duration::from_millis(1 + self.below(most_ms));
+        let trouble = self.trouble();
+        let delay = trouble
+            .round_trip
+            .map_or_else(|| random(most_ms), |it| it / 2);
+        let further = trouble
+            .reordered
+            .contains(&from)
+            .then(|| random(REORDERED_MS));
+        Some(delay + further.unwrap_or_default())
     }
 
     /// Decides whether a message arrives twice.
