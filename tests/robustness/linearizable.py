@@ -6,6 +6,9 @@ off (also one way), demoted and replaced, and have slow and full disks and clock
 `dui-linearizability` searches an order of all operations that explains every answer. Other clients
 measure how long entries live that have a lease.
 
+Each client asks the node of its own host, so most reads arrive at followers. The metrics must show
+that the followers answered from their own copies.
+
 First the clients read from the copy of any manager, without asking the leader. The search must find
 that mistake. Otherwise it would prove nothing.
 
@@ -13,9 +16,13 @@ that mistake. Otherwise it would prove nothing.
 (`DUI_BIN`), five minutes must be enough to find it. The test `groups` makes more mistakes.
 """
 
+import contextlib
+import http.client
 import random
+import re
+import time
 
-from tests.harness import faults, histories, lab, net, verdict
+from tests.harness import faults, histories, lab, net, nodes, verdict
 
 MINUTES = verdict.amount("SOAK_MINUTES", 60)
 # The answers are checked again and again, each time after this many minutes.
@@ -24,6 +31,28 @@ OPERATIONS_MIN = int(500_000 * MINUTES / 60)
 MISTAKE_S = 60
 # After the last fault, a node may need some seconds to open its log again.
 HEALED_S = 120
+HEALTH_PORT = 8888
+# Of the recorded operations. Without faults it is a third: half are reads, and four of six nodes follow.
+FOLLOWER_READS_MIN = 0.15
+
+
+class FollowerReads(histories.InHost):
+    """Counts the reads that the nodes of a host answer as followers from now on, through restarts."""
+
+    def __init__(self, host):
+        super().__init__(host)
+        self.count, self._last = 0, None
+        self.start()
+
+    def turn(self):
+        with contextlib.suppress(OSError, http.client.HTTPException):
+            _, page = nodes.ask(f"{self.host.ip}:{HEALTH_PORT}", "GET", "/metrics")
+            if found := re.search(rb"^dui_follower_reads_total (\d+)", page, re.MULTILINE):
+                now = int(found[1])
+                if self._last is not None:
+                    self.count += now - self._last if now >= self._last else now
+                self._last = now
+        time.sleep(1)
 
 
 def main(show):
@@ -46,12 +75,18 @@ def play(show, town, program):
     count = 0
     for number, minutes in enumerate(faults.parts(MINUTES, PART_MINUTES), 1):
         recording = histories.Recording(town, f"part-{number}", stale=False)
+        counters = [FollowerReads(host) for host in town.hosts]
         faults.play(town, minutes * 60)
         net.wait_for("all nodes serve reads again", lambda: all(serves(node) for node in town.cluster.live), HEALED_S)
+        histories.end(counters)
         holds, said = recording.end(program)
         for line in said[:20]:
             show.say(f"     {line}")
         show.must(holds, f"part {number}: every answer is explained: {said[-1]}")
+        local = sum(counter.count for counter in counters)
+        show.must(local > FOLLOWER_READS_MIN * recording.count,
+                  f"part {number}: followers answered {local:,} reads, beside {recording.count:,} recorded operations; "
+                  f"more than {FOLLOWER_READS_MIN:.0%}")
         count += recording.count
     show.must(count >= OPERATIONS_MIN, f"there were {count:,} operations; at least {OPERATIONS_MIN:,}")
     judge_leases(show, lessees)
@@ -82,6 +117,7 @@ if __name__ == "__main__":
     verdict.run("linearizable", main, limits=[
         f"{faults.MANAGERS} managers, {MINUTES:g} minutes of faults, at least {OPERATIONS_MIN:,} operations: "
         "no old read, no lost write, none done twice",
+        f"followers answer reads from their own copies: more than {FOLLOWER_READS_MIN:.0%} of the operations",
         f"a lease of {histories.LEASE_S} s ends, whatever leaders change, within {histories.LEASE_S_MAX} s",
         f"the same clients without reads that ask the leader: caught within {MISTAKE_S} s",
     ])
