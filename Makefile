@@ -6,7 +6,7 @@
 #   make deploy-test  more of what runs in containers, about 15 minutes
 #   make compat  compare with each release, and upgrade from it; COMPAT=surface runs one part
 #   make soak   the long tests, for many hours; SOAK=store runs one, SOAK=list names them
-#   make bench  the benchmarks, about 25 minutes; BENCH=members runs one, BENCH=list names them
+#   make bench  the benchmarks, about 35 minutes; BENCH=members runs one, BENCH=list names them
 #   make results  put the results of the latest runs into bench/results and the documents
 #   make fuzz   throw bytes at the codec, the peer, HTTP, the files with secrets and log records, FUZZ_SECONDS each (60)
 #   make dist   all packages, in target/dist; make tarball, make deb and make image build one

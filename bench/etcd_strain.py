@@ -224,15 +224,10 @@ CASES = {
 
 
 def play(show: verdict.Show, arena: rivals.Arena, name: str, kind: type[Rival]) -> dict[str, Finding]:
-    """What a case finds on one store. If it ends early, the other cases still run."""
-    found, began = {}, time.monotonic()
-    try:
-        with arena.cluster(kind, CASES[name].setup) as store:
-            for finding in CASES[name].play(store):
-                found[finding.what] = finding
-    except (nodes.FellShort, OSError) as error:
-        show.must(False, f"{name} ended early on {kind.name}: {error}")
-    show.say(f"# {name} on {kind.name}: {time.monotonic() - began:.0f} s")
+    found = {}
+    with rivals.part(show, f"{name} on {kind.name}"), arena.cluster(kind, CASES[name].setup) as store:
+        for finding in CASES[name].play(store):
+            found[finding.what] = finding
     return found
 
 

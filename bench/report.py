@@ -7,17 +7,21 @@ import pathlib
 import re
 from collections.abc import Iterable, Sequence
 
+from bench import bars
 from tests.harness import lab, runner
 from tests.harness.result import HOLDS, Figure, Result, Samples
 
 RESULTS, PAGE, README = "bench/results", "docs/benchmarks.md", "README.md"
-TABLES = ("members", "leader", "consistent", "shared", "memory", "start", "containers", "suites")
+TABLES = ("members", "leader", "strain", "shared", "memory", "start", "containers", "suites")
+# These tables have a chart with this title. A figure named "ROW: COLUMN" is one of their cells.
+GRIDS = {"put": "Puts", "get": "Linearizable gets", "held": "Memory of a member after the load"}
 # The figures that the README repeats, with their programs.
 HEADLINES = {
     "100 nodes: a node crashes (`kill -9`)": ("members", "all of 100 nodes know of a crashed process"),
     "100 nodes: a host goes silent": ("members", "all of 100 nodes know of a silent host"),
-    "3 members: put, 64 clients": ("etcd-speed", "consistent puts of 256 bytes, 3 members, 64 clients"),
-    "3 members: put of 64 KiB, 16 clients": ("etcd-speed", "consistent puts of 64 KiB, 3 members, 16 clients"),
+    "base case: put rate": ("etcd-speed", "consistent puts of 256 bytes, 3 members, 64 clients"),
+    "base case: put CPU": ("etcd-speed", "CPU time of all members for one such put"),
+    "values of 64 KiB, 16 clients: put rate": ("etcd-speed", "consistent puts of 64 KiB, 3 members, 16 clients"),
     "write to memory": ("entries-speed", "shared writes to the memory of one node"),
     "an idle worker of 100: anonymous memory": ("footprint", "anonymous memory of an idle worker"),
     "an idle manager of 3: anonymous memory": ("footprint", "anonymous memory of an idle manager"),
@@ -52,12 +56,14 @@ def cells(figure: Figure, with_range: bool) -> list[str]:
     ours = quantity(figure.ours, figure.unit, with_range)
     if not figure.theirs:
         return [ours, "", ""]
-    ratio = ""
-    if figure.theirs.median:
-        times = float(f"{figure.ours.median / figure.theirs.median:.3g}")
-        judgement = "equal" if times == 1 else "better" if (times > 1) == figure.more_is_better else "**worse**"
-        ratio = f"{number(times)}, {judgement}"
-    return [ours, f"{figure.peer}: {quantity(figure.theirs, figure.unit, with_range)}", ratio]
+    return [ours, f"{figure.peer}: {quantity(figure.theirs, figure.unit, with_range)}", ratio(figure)]
+
+
+def ratio(figure: Figure) -> str:
+    if (times := figure.ratio) is None:
+        return ""
+    judgement = "equal" if times == 1 else "better" if (times > 1) == figure.more_is_better else "**worse**"
+    return f"{number(times)}, {judgement}"
 
 
 def table(heading: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
@@ -69,6 +75,49 @@ def figures(name: str, results: Iterable[Result]) -> str:
     rows = [[figure.what, *cells(figure, with_range=True), f"[{result.name}](#run-of-{result.name})"]
             for result in results for figure in result.figures if figure.table == name]
     return table(["what", "dui", "peer", "dui ÷ peer", "run"], rows)
+
+
+def aims(every: list[Figure]) -> str:
+    rows = []
+    for figure in every:
+        if figure.aim and figure.ratio is not None:
+            is_met = figure.ratio >= figure.aim if figure.more_is_better else figure.ratio <= figure.aim
+            rows.append([figure.what, *cells(figure, with_range=True),
+                         f"{number(figure.aim)}, {'met' if is_met else '**missed**'}"])
+    return table(["what", "dui", "peer", "dui ÷ peer", "aim"], rows)
+
+
+def failures(every: list[Figure]) -> str:
+    cases: dict[str, list[tuple[str, Figure]]] = {}
+    for figure in every:
+        if figure.table == "failures":
+            case, _, kind = figure.what.rpartition(": ")
+            cases.setdefault(case, []).append((kind, figure))
+    return table(["case", "counted", "dui", "etcd"], [
+        [case, " / ".join(kind for kind, _ in counts),
+         " / ".join(f"{figure.ours.median:,.0f}" for _, figure in counts),
+         " / ".join(f"{figure.theirs.median:,.0f}" if figure.theirs else "–" for _, figure in counts)]
+        for case, counts in cases.items()])
+
+
+def columns(name: str, every: list[Figure]) -> bars.Panels:
+    found: bars.Panels = {}
+    for figure in every:
+        if figure.table == name:
+            row, _, column = figure.what.rpartition(": ")
+            found.setdefault(column.removeprefix(f"{name} "), {})[row] = figure
+    return found
+
+
+def grid(name: str, panels: bars.Panels) -> str:
+    def cell(figure: Figure) -> str:
+        medians = " ÷ ".join(number(samples.median) for samples in (figure.ours, figure.theirs) if samples)
+        return f"{medians} = {ratio(figure).removesuffix(', better')}"
+
+    heading = [f"{column} ({next(iter(cases.values())).unit})" for column, cases in panels.items()]
+    rows = [[row, *(cell(cases[row]) for cases in panels.values())] for row in next(iter(panels.values()), {})]
+    picture = f"![{GRIDS[name]}: the next table as bars](benchmarks/{name}.svg)\n\n" if rows else ""
+    return picture + table(["dui ÷ etcd", *heading], rows)
 
 
 def headlines(results: dict[str, Result]) -> str:
@@ -142,19 +191,25 @@ class Report:
         return told
 
     def documents(self) -> dict[pathlib.Path, str]:
-        """What each document must contain."""
+        """What each document and chart must contain."""
         results = {path.stem: Result.read(path) for path in sorted((self.root / RESULTS).glob("*.json"))}
         for name, result in results.items():
             if name not in self.benchmarks + self.tests:
                 raise ValueError(f"there is no program {name}: delete its file in {RESULTS}")
             if why := refusal(result, name in self.benchmarks):
                 raise ValueError(f"the result of {name} does not count: {why}")
-            if unknown := {figure.table for figure in result.figures} - {"", *TABLES}:
+            if unknown := {figure.table for figure in result.figures} - {"", "failures", *TABLES, *GRIDS}:
                 raise ValueError(f"{name} has figures for tables that {PAGE} lacks: {unknown}")
         page = {name: figures(name, results.values()) for name in TABLES}
+        every = [figure for result in results.values() for figure in result.figures]
+        grids = {name: columns(name, every) for name in GRIDS}
+        page |= {name: grid(name, panels) for name, panels in grids.items()}
+        page |= {"aims": aims(every), "failures": failures(every)}
         page |= {"benchmarks": runs(self.benchmarks, results), "long tests": runs(self.tests, results)}
         blocks = {self.root / PAGE: page, self.root / README: {"figures": headlines(results)}}
-        return {path: filled(path, each) for path, each in blocks.items()}
+        charts = {self.root / f"docs/benchmarks/{name}.svg": bars.chart(GRIDS[name], "etcd", panels, number)
+                  for name, panels in grids.items() if panels}
+        return {path: filled(path, each) for path, each in blocks.items()} | charts
 
 
 if __name__ == "__main__":
@@ -162,4 +217,5 @@ if __name__ == "__main__":
     for line in report.take(lab.out()):
         print(line)
     for document, content in report.documents().items():
+        document.parent.mkdir(exist_ok=True)
         document.write_text(content, encoding="utf-8")

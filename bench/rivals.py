@@ -17,7 +17,7 @@ import time
 import typing
 from collections.abc import Iterator
 
-from tests.harness import crowd, distance, lab, net, nodes, stores
+from tests.harness import crowd, distance, lab, net, nodes, stores, verdict
 
 CLIENTS_IP = "10.77.0.254"
 HEALTH_PORT = 8_888
@@ -78,14 +78,18 @@ class Rival(stores.OnHosts):
     def follower(self) -> net.Host:
         return self.hosts[self.hosts.index(self.leader()) - 1]
 
-    def load(self, command: str, count: int, at: net.Host | None = None, **flags: object) -> dict[str, typing.Any]:
-        """Runs a command of `etcd-load` at one host, or at all members. The leader's address is the first."""
+    def begin(self, command: str, count: int, at: net.Host | None = None, **flags: object) -> stores.Running:
+        """Starts a command of `etcd-load` at one host, or at all members. The leader's address is the first."""
         first = at or self.leader()
         hosts = [at] if at else sorted(self.hosts, key=lambda host: host is not first)
         if self.setup.encrypted:
             flags["ca"] = self.files / "ca.pem"
-        running = self.arena.loader.begin(command, count, map(place, hosts),
-                                          *(f"-{name}={value}" for name, value in flags.items()))
+        return self.arena.loader.begin(command, count, map(place, hosts),
+                                       *(f"-{name}={value}" for name, value in flags.items()))
+
+    def load(self, command: str, count: int, at: net.Host | None = None, **flags: object) -> dict[str, typing.Any]:
+        """Like `begin`, but returns the result."""
+        running = self.begin(command, count, at, **flags)
         try:
             return running.result(900)
         finally:
@@ -169,3 +173,14 @@ class Etcd(Rival, stores.EtcdOnHosts):
 
 def place(host: net.Host) -> str:
     return f"{host.ip}:{stores.STORE_PORT}"
+
+
+@contextlib.contextmanager
+def part(show: verdict.Show, name: str) -> Iterator[None]:
+    """If this part of a show ends early, the show falls short, but its other parts still run."""
+    began = time.monotonic()
+    try:
+        yield
+    except (nodes.FellShort, OSError) as error:
+        show.must(False, f"{name} ended early: {error}")
+    show.say(f"# {name}: {time.monotonic() - began:.0f} s")

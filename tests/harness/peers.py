@@ -17,7 +17,6 @@ KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 PROGRAMS = {
     "docker": ("docker.io", "--version"),
     "etcdctl": ("etcd-client", "version"),
-    "h2load": ("nghttp2-client", "--version"),
     "redis-benchmark": ("redis-tools", "--version"),
     "redis-server": ("redis-server", "--version"),
     "serf": ("serf", "version"),

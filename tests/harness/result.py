@@ -35,6 +35,13 @@ class Figure:
     ours: Samples
     peer: str = ""
     theirs: Samples | None = None
+    #: The ratio that we want to reach. It does not decide the verdict.
+    aim: float | None = None
+
+    @property
+    def ratio(self) -> float | None:
+        """The median of dui divided by that of the peer, with three digits."""
+        return float(f"{self.ours.median / self.theirs.median:.3g}") if self.theirs and self.theirs.median else None
 
     @property
     def more_is_better(self) -> bool:

@@ -5,7 +5,9 @@ import pathlib
 import shutil
 import tempfile
 import unittest
+from xml.etree import ElementTree
 
+from bench import bars
 from bench.report import PAGE, README, RESULTS, Report
 from tests.harness.lab import REPO
 from tests.harness.result import Figure, Result, Samples
@@ -44,6 +46,16 @@ class Generator(unittest.TestCase):
 
     def test_less_of_a_cost_is_better(self):
         self.assertIn("0.719, better", self.publish(figures=[dataclasses.replace(RATE, unit="bytes/s")])[0])
+
+    def test_an_aim_is_a_floor_for_a_rate_and_a_ceiling_for_a_cost(self):
+        for unit, said in ("/s", "| 0.8, **missed** |"), ("ms", "| 0.8, met |"):
+            self.assertIn(said, self.publish(figures=[dataclasses.replace(RATE, unit=unit, aim=0.8)])[0])
+
+    def test_a_grid_and_its_chart_show_the_same_ratio(self):
+        page, _, chart = self.publish(figures=[RATE, dataclasses.replace(RATE, table="put", what="a < b: put rate")])
+        self.assertIn("| a < b | 57,600 ÷ 80,000 = 0.719, **worse** |", page)
+        widths = {shape.get("fill"): shape.get("width") for shape in ElementTree.fromstring(chart)}
+        self.assertAlmostEqual(float(widths[bars.OURS]) / float(widths[bars.THEIRS]), 0.719, places=2)
 
     def test_a_failure_replaces_a_success(self):
         self.publish()

@@ -89,12 +89,12 @@ class Show(Stage):
         self.must(tests.returncode == 0, what)
 
     def figure(self, table: str, what: str, unit: str, ours: Sequence[float],
-               peer: str = "", theirs: Sequence[float] = ()) -> None:
+               peer: str = "", theirs: Sequence[float] = (), aim: float | None = None) -> None:
         """Prints the samples of dui and of a peer, and records them for a table of docs/benchmarks.md."""
         for label, samples in ((what, ours), (f"{what}: {peer}", theirs)):
             if samples:
                 self.say(f"     {label}: " + " ".join(f"{sample:,.2f}" for sample in samples) + f" {unit}")
-        self.figures.append(Figure(table, what, unit, Samples.of(ours), peer, Samples.of(theirs) if peer else None))
+        self.figures.append(Figure(table, what, unit, Samples.of(ours), peer, Samples.of(theirs) if peer else None, aim))
 
     def judge(self, what, samples, unit, median_max=None, worst_max=None, table="", peer="", theirs=()):
         """Records a figure. Checks that the median and the largest sample
