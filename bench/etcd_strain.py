@@ -8,6 +8,7 @@ import concurrent.futures
 import contextlib
 import dataclasses
 import http.client
+import json
 import pathlib
 import statistics
 import subprocess
@@ -30,6 +31,8 @@ KEYS, LEASED_KEYS = verdict.scaled(1_000_000), verdict.scaled(500_000)
 RANGE_MB, SLOW_MB = verdict.scaled(500), verdict.scaled(40)
 LEASES = verdict.scaled(10_000)
 SECRETS_MB, STARTS = 55, verdict.scaled(8)
+# The prefix fill/ in base64.
+FILLED = {"key": "ZmlsbC8=", "range_end": "ZmlsbDA="}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -105,7 +108,7 @@ def large_lease(store: Rival) -> Findings:
 def undisturbed(store: Rival, what: str, keys_left: int, *command: str) -> Findings:
     """Runs a command of etcdctl at the leader, and probes all members until they have finished its work."""
     def is_applied() -> bool:
-        filled = {"key": "ZmlsbC8=", "range_end": "ZmlsbDA=", "count_only": True, "serializable": True}
+        filled = {**FILLED, "count_only": True, "serializable": True}
         with contextlib.suppress(OSError, nodes.FellShort):
             return all(int(stores.call(at, "kv/range", filled).get("count", 0)) == keys_left for at in store.places)
         return False
@@ -152,11 +155,28 @@ def renewals(store: Rival) -> Findings:
 
 
 def slow_reader(store: Rival) -> Findings:
-    what, keys, size = f"a client reads {SLOW_MB} MB at 1 MB/s", SLOW_MB * 10, 100_000
+    """One reader uses the JSON gateway, whose answer is a third larger. The other one uses gRPC."""
+    what, keys, size = f"two clients read {SLOW_MB} MB at 1 MB/s", SLOW_MB * 10, 100_000
     store.fill(keys, size)
-    told = store.load("trickle", keys, store.leader(), size=size)
+    leader = store.leader()
+    with (contextlib.closing(nodes.connection_to(store.gateway(leader), 60)) as connection,
+          concurrent.futures.ThreadPoolExecutor() as pool):
+        connection.request("POST", "/v3/kv/range", json.dumps(FILLED))
+        entries = pool.submit(count_slowly, connection.getresponse())
+        told = store.load("trickle", keys, leader, size=size)
     yield failed_puts(what, told["puts"])
     yield failed_read(what, told["read"])
+    yield never(f"{what}: entries missing in JSON", abs(keys - entries.result()))
+
+
+def count_slowly(answer: http.client.HTTPResponse) -> int:
+    text = bytearray()
+    with contextlib.suppress(OSError, http.client.HTTPException, ValueError):
+        while piece := answer.read(50_000):
+            text += piece
+            lab.pause(len(piece) / 1e6)
+        return len(json.loads(text).get("kvs", []))
+    return 0
 
 
 def kubernetes(store: Rival) -> Findings:
