@@ -261,7 +261,8 @@ def judge(show: verdict.Show, ours: Finding, theirs: Finding | None) -> None:
     if theirs and ours.tolerance and ours.most != 0:
         other = statistics.median(theirs.samples)
         cost, allowed = (other, median) if show.figures[-1].more_is_better else (median, other)
-        show.must(cost <= allowed * ours.tolerance, f"{said}; no worse than etcd's {other:.4g}")
+        show.must(cost <= allowed * ours.tolerance,
+                  f"{said}; at most {ours.tolerance - 1:.0%} worse than etcd's {other:.4g}")
 
 
 def main(show: verdict.Show, names: list[str], is_alone: bool) -> None:
