@@ -144,6 +144,11 @@ impl App {
         self.etcd().clone().serve_tunnels().await;
     }
 
+    /// The service for consistent entries. Through `Etcd`, it also reaches older leaders.
+    pub(crate) fn service(&self) -> &dui_node::service::Service {
+        self.etcd().service()
+    }
+
     /// The API of etcd on this node.
     pub(crate) fn etcd(&self) -> &Etcd {
         self.0.etcd.get_or_init(|| {

@@ -26,11 +26,7 @@ pub struct Caller {
 impl Caller {
     /// Reads the client's identity from the headers of a request that another node has forwarded.
     pub(crate) fn forwarded(headers: &HeaderMap) -> Option<Self> {
-        let consumer = match headers.get(HEADER)?.to_str().ok()?.split_once('=')? {
-            ("name", name) => Consumer::Named(name.into()),
-            ("host", host) => Consumer::Host(host.parse().ok()?),
-            _ => return None,
-        };
+        let consumer = Consumer::from_label(headers.get(HEADER)?.to_str().ok()?)?;
         Some(Self {
             consumer: Some(consumer),
             address: None,
@@ -41,10 +37,7 @@ impl Caller {
 /// Creates a request to another node on behalf of this client.
 pub(crate) fn request_for<T>(client: Option<&Consumer>, message: T) -> Request<T> {
     let mut request = Request::new(message);
-    let text = client.map(|client| match client {
-        Consumer::Named(name) => format!("name={name}"),
-        Consumer::Host(host) => format!("host={host}"),
-    });
+    let text = client.map(Consumer::to_label);
     // Token names are ASCII, so this string is a valid header value.
     if let Some(Ok(value)) = text.map(|text| text.parse()) {
         request.metadata_mut().insert(HEADER, value);

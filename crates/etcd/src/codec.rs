@@ -76,3 +76,7 @@ pub(crate) fn decode<M: Message + Default>(request: Bytes) -> Result<M, Status> 
         Status::internal(format!("grpc: error unmarshalling request: {error}"))
     })
 }
+
+pub(crate) fn encode(message: impl Message) -> Bytes {
+    message.encode_to_vec().into()
+}

@@ -1,18 +1,16 @@
-//! Direct: lets other parts of this program call etcd's API directly, with etcd's Protobuf
+//! Direct: lets an embedding program call etcd's API directly, with etcd's Protobuf
 //! messages.
 
 use bytes::Bytes;
 use dui_kv::WatchCreateRequest;
+use dui_node::service::WatchRequest;
 use futures_util::{StreamExt, stream};
 use prost::Message;
 use tonic::Status;
 
 use crate::backup;
-use crate::calls::Origin;
 use crate::codec::Responses;
 use crate::methods;
-use crate::proto::etcdserverpb::WatchRequest;
-use crate::proto::etcdserverpb::watch_request::RequestUnion;
 use crate::service::Etcd;
 
 impl Etcd {
@@ -23,7 +21,7 @@ impl Etcd {
     /// The same errors that a client of etcd gets.
     pub async fn unary(&self, path: &str, request: Bytes) -> Result<Bytes, Status> {
         let method = methods::by_path(path).method()?;
-        self.call(method, request, Origin::Client).await
+        self.call(method, request).await?.whole().await
     }
 
     /// Streams a backup file that contains the whole replicated state of the managers. Any
@@ -35,8 +33,7 @@ impl Etcd {
     pub async fn backup(&self) -> Result<Responses, Status> {
         let method = methods::by_path(backup::PATH).method()?;
         let requests = stream::iter([Ok::<_, Status>(Bytes::new())]);
-        self.open(method, Box::pin(requests), Origin::Client, false)
-            .await
+        self.open(method, Box::pin(requests), false).await
     }
 
     /// Watches keys until the stream is dropped. Each item is a `WatchResponse`.
@@ -45,14 +42,12 @@ impl Etcd {
     /// The same errors that a client of etcd gets.
     pub async fn watch(&self, create: WatchCreateRequest) -> Result<Responses, Status> {
         let method = methods::by_path("/etcdserverpb.Watch/Watch").method()?;
-        let request = WatchRequest {
-            request_union: Some(RequestUnion::CreateRequest(create)),
-        };
+        let request = WatchRequest::from(create);
         let request = Bytes::from(request.encode_to_vec());
         let requests = stream::iter([Ok::<_, Status>(request)]);
         // The watch ends when the stream of requests ends. So append `pending()`, which
         // keeps the stream of requests open.
         let requests = Box::pin(requests.chain(stream::pending()));
-        self.open(method, requests, Origin::Client, false).await
+        self.open(method, requests, false).await
     }
 }

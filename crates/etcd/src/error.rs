@@ -3,12 +3,11 @@
 //! The codes and messages are exactly the same as in etcd, because clients compare them.
 //! [`dui_kv::Error`] has the errors that come from the store.
 
-use std::error::Error;
-use std::io;
-use std::sync::Arc;
-
-use dui_node::consistent::Failure;
+use dui_node::service::Error;
 use tonic::{Code, Status};
+
+/// The error for the leader of an election without candidates.
+pub(crate) const NO_CANDIDATE: &str = "election: no leader";
 
 /// The errors of etcd that do not come from the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,6 +49,7 @@ impl Problem {
     }
 
     /// Whether `status` has the code and the message of this problem.
+    #[cfg(test)]
     pub(crate) fn is(self, status: &Status) -> bool {
         self.parts() == (status.code(), status.message())
     }
@@ -91,27 +91,43 @@ impl Problem {
 /// A request was not sent, because there is no connection to the API of the leader. For a client,
 /// this is [`Problem::NoLeader`]: nothing was done, and another node may do better.
 pub(crate) fn unreached() -> Status {
-    let mut status = Problem::NoLeader.status();
-    status.set_source(Arc::new(io::Error::from(io::ErrorKind::NotConnected)));
-    status
+    Problem::NoLeader.status()
 }
 
-/// Whether `status` comes from [`unreached`].
-pub(crate) fn is_unreached(status: &Status) -> bool {
-    Problem::NoLeader.is(status) && status.source().is_some()
+/// The status that a client of etcd gets for an error of the service.
+pub fn status(error: impl Into<Error>) -> Status {
+    match error.into() {
+        Error::Refused(error) => refused(error),
+        Error::NotLeader => Problem::NotLeader.status(),
+        Error::NoLeader(_) => Problem::NoLeader.status(),
+        Error::TimedOut => Problem::TimedOut.status(),
+        Error::LeaderLost => Problem::LeaderLost.status(),
+        Error::ConnectionLost => Problem::ConnectionLost.status(),
+        Error::Overloaded => Problem::TooManyRequests.status(),
+        Error::Stopped => Problem::Stopped.status(),
+        Error::Unsupported(why) => Status::failed_precondition(why),
+        Error::LockLost => Status::unknown("election: not leader"),
+        Error::Other { code, message } => Status::new(i32::from(code).into(), message),
+        error @ Error::AnswerTooLarge => Status::resource_exhausted(format!("dui: {error}")),
+        error => Status::unknown(format!("dui: {error}")),
+    }
 }
 
-/// Returns the gRPC status that the client gets when a request to the managers has failed.
-pub(crate) fn status(failure: Failure) -> Status {
-    match failure {
-        Failure::Refused(error) => refused(error),
-        Failure::NotLeader => Problem::NotLeader.status(),
-        _ if failure.is_unsupported() => Status::failed_precondition(failure.to_string()),
-        Failure::NoLeader(_) => Problem::NoLeader.status(),
-        Failure::Unknown(why) => {
-            tracing::debug!(%why, "the outcome of a request is unknown");
-            Problem::LeaderLost.status()
-        }
+/// Like [`status`], for a stream. After `NotLeader` or `NoLeader`, etcd's clients would cancel
+/// their watches. After `LeaderLost`, they open the stream again.
+pub(crate) fn for_stream(wants_leader: bool) -> impl Fn(Error) -> Status + Copy {
+    move |error| match error {
+        Error::NoLeader(_) if wants_leader => status(error),
+        Error::NoLeader(_) | Error::NotLeader => Problem::LeaderLost.status(),
+        error => status(error),
+    }
+}
+
+/// Carries a status through the service unchanged.
+pub(crate) fn opaque(status: Status) -> Error {
+    Error::Other {
+        code: status.code() as u8,
+        message: status.message().into(),
     }
 }
 
@@ -123,6 +139,17 @@ pub(crate) fn refused(error: dui_kv::Error) -> Status {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_watch_learns_that_there_is_no_leader_only_if_it_has_asked() {
+        let none = || Error::NoLeader(String::new());
+        for error in [none(), Error::NotLeader] {
+            assert!(Problem::LeaderLost.is(&for_stream(false)(error)));
+        }
+        assert!(Problem::NoLeader.is(&for_stream(true)(none())));
+        assert!(Problem::LeaderLost.is(&for_stream(true)(Error::NotLeader)));
+        assert!(Problem::TimedOut.is(&for_stream(false)(Error::TimedOut)));
+    }
 
     /// Clients compare these codes and texts. They are those of etcd 3.4.23.
     #[test]

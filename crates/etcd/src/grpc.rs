@@ -18,14 +18,13 @@ use tonic::server::{Grpc, StreamingService};
 use tonic::{Code, Status, Streaming};
 
 use crate::caller::Caller;
-use crate::calls::Origin;
 use crate::cluster::tell_client_url;
 use crate::codec::{Raw, Responses};
 use crate::error::Problem;
 use crate::memory;
 use crate::methods::{self, Handler, Method};
 use crate::reply::Claimed;
-use crate::service::Etcd;
+use crate::service::{Etcd, TIME_MAX};
 use crate::tunnels::WINDOW_MAX;
 use crate::unary::{self, BodyError, REQUEST_BYTES_MAX, too_long};
 
@@ -55,18 +54,13 @@ impl Etcd {
     {
         let wanted = request.headers().get(WANTS_LEADER);
         let wants_leader = wanted.is_some_and(|value| value == "true");
-        if wants_leader && !self.has_leader().await {
+        if wants_leader && !self.service().has_leader().await {
             return Problem::NoLeader.status().into_http();
         }
-        self.answer(request, Origin::Client, wants_leader).await
+        self.answer(request, wants_leader).await
     }
 
-    async fn answer<B>(
-        &self,
-        request: Request<B>,
-        origin: Origin,
-        wants_leader: bool,
-    ) -> Response<Body>
+    async fn answer<B>(&self, request: Request<B>, wants_leader: bool) -> Response<Body>
     where
         B: HttpBody<Data = Bytes> + Send + 'static,
         B::Error: Into<BodyError> + Send,
@@ -76,13 +70,21 @@ impl Etcd {
             Err(status) => return status.into_http(),
         };
         if matches!(method.handler, Handler::Unary(_) | Handler::Long(_)) {
-            let answered = self.answer_once(method, request.into_body(), origin).await;
+            // The client itself ends a call at its deadline, so only a long one matters here.
+            let timeout = request
+                .headers()
+                .get("grpc-timeout")
+                .and_then(|it| timeout_of(it.to_str().ok()?));
+            let patient = timeout
+                .filter(|it| *it > TIME_MAX)
+                .map(|it| self.clone().with_timeout(it));
+            let etcd = patient.as_ref().unwrap_or(self);
+            let answered = etcd.answer_once(method, request.into_body()).await;
             return answered.unwrap_or_else(Status::into_http);
         }
         let call = Call {
             etcd: self.clone(),
             method,
-            origin,
             wants_leader,
         };
         let mut grpc = Grpc::new(Raw).max_decoding_message_size(REQUEST_BYTES_MAX);
@@ -95,7 +97,6 @@ impl Etcd {
         &self,
         method: &'static Method,
         body: B,
-        origin: Origin,
     ) -> Result<Response<Body>, Status>
     where
         B: HttpBody<Data = Bytes>,
@@ -104,18 +105,18 @@ impl Etcd {
         let request = unary::request(body).await?;
         // Count the request in the memory budget only if another node has forwarded it. The client
         // port has already counted the requests that come directly from clients.
-        let _place = match origin {
-            Origin::Client => None,
-            Origin::Node => memory::turn_for(request.len(), self.budget())
+        let _place = match self.is_forwarded {
+            false => None,
+            true => memory::turn_for(request.len(), self.budget())
                 .await
                 .map_err(|_| Problem::TooManyRequests.status())?,
         };
-        let reply = self.call(method, request, origin).await?;
+        let reply = self.call(method, request).await?;
         unary::response(self, method, reply).await
     }
 
     /// Serves requests that other nodes have forwarded. Runs until this node stops. Every node must
-    /// run this task. Otherwise other nodes cannot serve their clients.
+    /// run this task. Otherwise backups fail, and nodes of older releases cannot serve their clients.
     pub async fn serve_tunnels(self) {
         self.tunnels().drive_here();
         tokio::join!(self.accept(), tell_client_url(&self));
@@ -125,14 +126,14 @@ impl Etcd {
         let mut open = JoinSet::new();
         while let Some(tunnel) = self.consistent().accept().await {
             while open.try_join_next().is_some() {}
-            let etcd = self.clone();
+            let etcd = self.clone().forwarded();
             let answer = service_fn(move |request: Request<Incoming>| {
                 let etcd = match Caller::forwarded(request.headers()) {
                     Some(caller) => etcd.for_caller(caller),
                     None => etcd.clone(),
                 };
                 async move {
-                    let response = etcd.answer(request, Origin::Node, false).await;
+                    let response = etcd.answer(request, false).await;
                     if response.extensions().get::<Claimed>().is_some() {
                         return Ok(response);
                     }
@@ -145,6 +146,21 @@ impl Etcd {
             open.spawn(server().serve_connection(TokioIo::new(tunnel), answer));
         }
     }
+}
+
+/// Reads the header `grpc-timeout`: a number, and a letter for its unit.
+fn timeout_of(text: &str) -> Option<Duration> {
+    let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
+    let unit = match unit {
+        "H" => Duration::from_secs(3_600),
+        "M" => Duration::from_secs(60),
+        "S" => Duration::from_secs(1),
+        "m" => Duration::from_millis(1),
+        "u" => Duration::from_micros(1),
+        "n" => Duration::from_nanos(1),
+        _ => return None,
+    };
+    unit.checked_mul(number.parse().ok()?)
 }
 
 /// The settings for connections from other nodes.
@@ -171,7 +187,6 @@ fn is_too_long(error: &Status) -> bool {
 struct Call {
     etcd: Etcd,
     method: &'static Method,
-    origin: Origin,
     wants_leader: bool,
 }
 
@@ -186,7 +201,6 @@ impl StreamingService<Bytes> for Call {
         let Self {
             etcd,
             method,
-            origin,
             wants_leader,
         } = self.clone();
         Box::pin(async move {
@@ -195,7 +209,7 @@ impl StreamingService<Bytes> for Call {
                 false => error,
             };
             let requests = Box::pin(requests.into_inner().map_err(translated));
-            let responses = etcd.open(method, requests, origin, wants_leader).await?;
+            let responses = etcd.open(method, requests, wants_leader).await?;
             Ok(tonic::Response::new(responses))
         })
     }
@@ -211,6 +225,16 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
+
+    #[test]
+    fn a_timeout_has_a_number_and_a_unit() {
+        for minute in ["1M", "60S", "60000m", "60000000u"] {
+            assert_eq!(timeout_of(minute), Some(Duration::from_secs(60)));
+        }
+        for bad in ["", "S", "7", "-1S", "1é", "99999999999H"] {
+            assert_eq!(timeout_of(bad), None);
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_tunnel_ends_when_the_node_at_its_other_end_is_gone() {

@@ -1,90 +1,102 @@
-//! Lease: grants, renews, revokes and lists leases.
+//! Lease: translates etcd's lease API to the service.
+
+use std::mem;
+use std::pin::pin;
 
 use bytes::Bytes;
-use dui_kv::{Body, Change, Header, LeaseGrantRequest, Response, Store};
-use prost::Message;
+use dui_kv::{Body, Change, LeaseTtl, Response};
+use dui_node::service::{LeaseId, LeaseQuery, RENEWALS_MAX, Service};
+use futures_util::FutureExt;
+use futures_util::stream::{self, StreamExt, TryStreamExt};
 use tonic::Status;
 
-use crate::codec::decode;
+use crate::codec::{Requests, Responses, decode, encode};
 use crate::error::status;
 use crate::kv::write;
-use crate::proto::etcdserverpb::{
-    LeaseKeepAliveRequest, LeaseLeasesResponse, LeaseStatus, LeaseTimeToLiveRequest,
-    LeaseTimeToLiveResponse,
-};
+use crate::reply::Reply;
 use crate::service::Etcd;
 
-/// The path of the method that renews leases.
-pub(crate) const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
-
-pub(crate) async fn grant(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
-    write(etcd, Change::Grant(with_id(request)?)).await
+pub(crate) async fn grant(etcd: &Etcd, request: Bytes) -> Result<Reply, Status> {
+    write(etcd, Change::Grant(decode(request)?)).await
 }
 
-/// Decodes a request for a new lease. If the client has not chosen a lease id, this
-/// function chooses a random id.
-pub(crate) fn with_id(request: Bytes) -> Result<LeaseGrantRequest, Status> {
-    let mut request: LeaseGrantRequest = decode(request)?;
-    if request.id == 0 {
-        request.id = new_id()?;
-    }
-    Ok(request)
-}
-
-pub(crate) async fn revoke(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
+pub(crate) async fn revoke(etcd: &Etcd, request: Bytes) -> Result<Reply, Status> {
     write(etcd, Change::Revoke(decode(request)?)).await
 }
 
-pub(crate) async fn keep_alive(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
-    let LeaseKeepAliveRequest { id } = decode(request)?;
-    let header = etcd.header().await?;
-    // Get the revision for the response first, and renew the lease afterwards. If the
-    // revision were read after the renewal, the lease might no longer exist at that
-    // revision.
-    let revision = etcd.copy()?.revision();
-    let renewed = etcd.consistent().keep_alive(id).await.map_err(status)?;
-    let body = Body::Lease(renewed);
-    Ok(Response { revision, body }.encode(&header).into())
-}
-
 pub(crate) async fn time_to_live(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
-    let LeaseTimeToLiveRequest { id, keys } = decode(request)?;
-    let (store, header) = read(etcd).await?;
-    let mut response = LeaseTimeToLiveResponse {
-        header,
-        id,
-        ttl: -1,
-        ..LeaseTimeToLiveResponse::default()
-    };
-    if let Some(lease) = store.lease(id, etcd.consistent().now_ms()) {
-        response.ttl = lease.left;
-        response.granted_ttl = lease.ttl;
-        if keys {
-            response.keys = store.lease_keys(id).map(<[u8]>::to_vec).collect();
-        }
-    }
-    Ok(response.encode_to_vec().into())
+    let LeaseQuery { id, keys, .. } = decode(request)?;
+    etcd.service()
+        .time_to_live(id, keys)
+        .await
+        .map(encode)
+        .map_err(status)
 }
 
 pub(crate) async fn leases(etcd: &Etcd, _request: Bytes) -> Result<Bytes, Status> {
-    let (store, header) = read(etcd).await?;
-    let leases = store.leases().map(|id| LeaseStatus { id }).collect();
-    let response = LeaseLeasesResponse { header, leases };
-    Ok(response.encode_to_vec().into())
+    etcd.service().leases().await.map(encode).map_err(status)
 }
 
-/// Returns the newest state of the store, and a response header with the revision of this state.
-async fn read(etcd: &Etcd) -> Result<(Store, Option<Header>), Status> {
-    let header = etcd.header().await?;
-    let store = etcd.consistent().read().await.map_err(status)?;
-    let revision = store.revision();
-    Ok((store, Some(Header { revision, ..header })))
+/// Renews all leases that have arrived in one call, and gathers the next ones meanwhile.
+pub(crate) async fn keep_alive(etcd: &Etcd, requests: Requests) -> Result<Responses, Status> {
+    let arrived = Arrived {
+        requests,
+        ids: Vec::new(),
+        end: None,
+    };
+    let batches = stream::try_unfold(
+        (etcd.service().clone(), arrived),
+        |(service, mut arrived)| async move {
+            let responses = arrived.renew(&service).await?;
+            Ok::<_, Status>(responses.map(|responses| (responses, (service, arrived))))
+        },
+    );
+    Ok(Box::pin(batches.try_flatten()))
 }
 
-/// A random id above 0.
-pub(crate) fn new_id() -> Result<i64, Status> {
-    let id = getrandom::u64().map_err(|error| {
-        Status::internal(format!("dui: the system gives no random numbers: {error}"))
-    })?;
-    Ok((id as i64 & i64::MAX).max(1))
+/// The renewals of one stream that wait for the next call.
+struct Arrived {
+    requests: Requests,
+    ids: Vec<i64>,
+    /// How the requests have ended. The client learns it after the responses to `ids`.
+    end: Option<Result<(), Status>>,
+}
+
+impl Arrived {
+    async fn renew(&mut self, service: &Service) -> Result<Option<Responses>, Status> {
+        if self.ids.is_empty() && self.has_room() {
+            self.gather().await;
+        }
+        while self.has_room() && self.gather().now_or_never().is_some() {}
+        let ids = mem::take(&mut self.ids);
+        if ids.is_empty() {
+            return self.end.take().transpose().map(|_| None);
+        }
+        let mut renewing = pin!(service.renew(ids.clone()));
+        let renewed = loop {
+            tokio::select! {
+                biased;
+                () = self.gather(), if self.has_room() => {}
+                renewed = &mut renewing => break renewed.map_err(status)?,
+            }
+        };
+        let header = renewed.header.unwrap_or_default();
+        let responses = ids.into_iter().zip(renewed.ttls).map(move |(id, ttl)| {
+            let (revision, body) = (header.revision, Body::Lease(LeaseTtl { id, ttl }));
+            Ok(Response { revision, body }.encode(&header).into())
+        });
+        Ok(Some(Box::pin(stream::iter(responses))))
+    }
+
+    fn has_room(&self) -> bool {
+        self.end.is_none() && self.ids.len() < RENEWALS_MAX
+    }
+
+    /// Reads one request. Safe to cancel.
+    async fn gather(&mut self) {
+        match self.requests.next().await.map(|request| decode(request?)) {
+            Some(Ok(LeaseId { id, .. })) => self.ids.push(id),
+            end => self.end = Some(end.transpose().map(drop)),
+        }
+    }
 }

@@ -1,13 +1,13 @@
 //! The API of etcd on a dui node: gRPC, and JSON as in etcd's gateway.
 //!
-//! Every node serves this API, so a client can use any node. [`Etcd`] finds the node that can carry
-//! out a request. That is either the local node or the leader. The crate `dui-api` implements the
-//! client port. The port checks the client's [`Access`], and then passes the request to this crate:
+//! Every node serves this API, so a client can use any node. [`Etcd`] translates its requests to
+//! the node's [service](dui_node::service), which finds the leader. The crate `dui-api` implements
+//! the client port. The port checks the client's [`Access`], and then calls this crate:
 //!
 //! ```text
 //!   client port ─ /etcdserverpb.KV/Put ─▶ Etcd::grpc ─┐
-//!               ─ /v3/kv/put ───────────▶ Etcd::json ─┼▶ the entries, here or at the leader
-//!               ─ /v1/consistent ───────▶ Etcd::unary ┘
+//!               ─ /v3/kv/put ───────────▶ Etcd::json ─┼▶ Service
+//!               ─ /v1/consistent ─────────────────────┘
 //! ```
 
 mod auth;
@@ -29,6 +29,7 @@ mod lock;
 mod maintenance;
 mod memory;
 mod methods;
+mod older;
 mod once;
 mod proto;
 mod reply;
@@ -40,11 +41,10 @@ mod watch;
 
 pub use caller::Caller;
 pub use codec::Responses;
-pub use error::Problem;
+pub use dui_node::service::{Looked, Queue, Queues, Shown, Standing, Wanted, lock_key};
+pub use error::{Problem, status};
 pub use gateway::in_json;
-pub use lock::queue::lock_key;
-pub use lock::rounds::{Standing, WAIT, Wanted};
-pub use lock::shown::{LIST, LOOK, Looked, Queue, Queues, Shown};
+pub use lock::{LIST, LOOK, WAIT};
 pub use memory::overloaded;
 pub use methods::{Access, Length};
 pub use reply::Claimed;

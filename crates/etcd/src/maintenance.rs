@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use dui_kv::{AlarmAction, AlarmRequest, AlarmType, Body, Change, Header, KvHash, Response};
+use dui_kv::{AlarmAction, AlarmRequest, AlarmType, Change, Header, KvHash};
 use dui_node::consistent::Place;
 use dui_node::core::NodeId;
 use prost::Message;
@@ -17,6 +17,7 @@ use crate::kv::write;
 use crate::proto::etcdserverpb::{
     HashKvRequest, HashKvResponse, HashResponse, MoveLeaderRequest, StatusResponse,
 };
+use crate::reply::Reply;
 use crate::service::{Etcd, apart};
 
 /// The etcd version that this node reports to clients. If the version were below 3.5.13,
@@ -81,21 +82,8 @@ async fn status_of(etcd: &Etcd, node: NodeId) -> Result<StatusResponse, Status> 
 
 /// Lists, sets or clears alarms. Dui reports the quota alarm as an alarm of the leader.
 /// Etcd reports it as an alarm of the member that noticed the problem.
-pub(crate) async fn alarm(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
+pub(crate) async fn alarm(etcd: &Etcd, request: Bytes) -> Result<Reply, Status> {
     let asked: AlarmRequest = decode(request)?;
-    if asked.action() == AlarmAction::Get {
-        let header = etcd.header().await?;
-        let store = etcd.consistent().read().await.map_err(failed)?;
-        let mut alarms = store.alarms(header.member_id);
-        // As in etcd, the client can filter alarms by kind, but not by member. The kind 0
-        // means all kinds.
-        alarms.retain(|alarm| [0, alarm.alarm].contains(&asked.alarm));
-        let response = Response {
-            revision: store.revision(),
-            body: Body::Alarms(alarms),
-        };
-        return Ok(response.encode(&header).into());
-    }
     if asked.action() == AlarmAction::Activate && asked.alarm() != AlarmType::NoSpace {
         let why = "dui: there is only the alarm NOSPACE";
         return Err(Status::unimplemented(why));

@@ -4,7 +4,6 @@
 //! requests that other nodes forward to the leader, and the messages of their streams.
 
 use bytes::Bytes;
-use dui_kv::{Body, Header, Response};
 use dui_node::{Account, Budget, BudgetFull, Claim};
 use tonic::Status;
 
@@ -33,35 +32,11 @@ pub(crate) fn place_for(bytes: usize, budget: &Budget) -> Result<Option<Account>
     Ok(Some(account))
 }
 
-/// Encodes the response to a read. Its bytes count towards the memory budget until they are
-/// dropped.
-///
-/// # Errors
-/// An error for the client, if the budget is used up. In that case, the response is not encoded.
-pub(crate) fn encode(
-    response: &Response,
-    header: &Header,
-    budget: &Budget,
-) -> Result<Bytes, Status> {
-    if is_excessive(response, budget) {
-        let why = "dui: the ranges of this transaction are too large together: read less at once";
-        return Err(Status::resource_exhausted(why));
-    }
-    let place = place_for(response.size(), budget).map_err(overloaded)?;
-    Ok(held(response.encode(header).into(), place))
-}
-
 /// Counts `bytes` in the budget until the connection has sent them. If the budget is full,
 /// the bytes are not counted. They are sent anyway, because they are already in memory.
 pub(crate) fn until_sent(bytes: Bytes, budget: &Budget) -> Bytes {
     let place = place_for(bytes.len(), budget);
     held(bytes, place.unwrap_or_default())
-}
-
-/// Whether `response` answers a transaction and is larger than the whole memory budget. Such a size
-/// is possible because a transaction can read the same keys a hundred times.
-pub(crate) fn is_excessive(response: &Response, budget: &Budget) -> bool {
-    matches!(response.body, Body::Txn { .. }) && response.size() > budget.bytes_max()
 }
 
 /// Keeps `place` until the bytes are dropped.
@@ -100,79 +75,20 @@ pub fn overloaded(full: BudgetFull) -> Status {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
-
-    use dui_kv::{
-        Change, Command, Operation, PutRequest, RangeRequest, RequestOp, Store, TxnRequest,
-    };
-    use tonic::Code;
-
     use super::*;
 
-    /// A store with one key. Its value has 100 KiB.
-    fn store() -> Store {
-        let mut store = Store::default();
-        let put = PutRequest {
-            key: b"a".into(),
-            value: vec![0; 100 << 10],
-            ..PutRequest::default()
-        };
-        let change = Some(Change::Put(put));
-        store.apply(&Command { now_ms: 1, change }).unwrap();
-        store
-    }
-
-    fn range() -> RangeRequest {
-        RangeRequest {
-            key: b"a".into(),
-            ..RangeRequest::default()
-        }
-    }
-
     #[test]
-    fn a_response_counts_until_it_is_dropped() {
+    fn a_message_counts_until_it_is_dropped_and_is_sent_even_without_room() {
         let budget = Budget::new(200 << 10);
-        let response = store().range(&range()).unwrap();
-        let encode = || encode(&response, &Header::default(), &budget);
-        let encoded = encode().unwrap();
-        assert!(budget.used() >= 100 << 10);
-        assert_eq!(encode().unwrap_err().code(), Code::Unavailable);
-        drop(encoded);
-        assert_eq!(budget.used(), 0);
-        let sent = until_sent(encode().unwrap(), &budget);
-        assert!(
-            budget.used() >= 100 << 10,
-            "it exists, though there is no room"
-        );
+        let sent = [(); 2].map(|()| until_sent(vec![0; 100 << 10].into(), &budget));
+        assert_eq!((budget.used(), sent[1].len()), (100 << 10, 100 << 10));
         drop(sent);
         assert_eq!(budget.used(), 0);
     }
 
     #[test]
     fn a_client_does_not_repeat_what_will_never_fit() {
-        let budget = Budget::new(100 << 10);
-        let response = store().range(&range()).unwrap();
-        let _other = place_for(20 << 10, &budget).unwrap();
-        let refused = encode(&response, &Header::default(), &budget).unwrap_err();
-        assert_eq!(refused.code(), Code::ResourceExhausted);
-    }
-
-    #[test]
-    fn a_transaction_cannot_read_more_than_the_budget_even_alone() {
-        let budget = Budget::new(1 << 20);
-        let operation = RequestOp {
-            request: Some(Operation::Range(range())),
-        };
-        let txn = |reads| TxnRequest {
-            success: vec![operation.clone(); reads],
-            ..TxnRequest::default()
-        };
-        let code = |reads| {
-            let response = store().read_txn(&txn(reads)).unwrap().unwrap();
-            let encoded = encode(&response, &Header::default(), &budget);
-            encoded.err().map(|status| status.code())
-        };
-        assert_eq!(code(10), None);
-        assert_eq!(code(20), Some(Code::ResourceExhausted));
+        let refused = overloaded(BudgetFull::TooLarge { bytes: 2, limit: 1 });
+        assert_eq!(refused.code(), tonic::Code::ResourceExhausted);
     }
 }

@@ -4,10 +4,11 @@
 use std::pin::Pin;
 
 use bytes::Bytes;
-use futures_util::StreamExt;
+use futures_util::{StreamExt, TryFutureExt};
 use tonic::Status;
 
 use crate::codec::{Requests, Responses};
+use crate::reply::Reply;
 use crate::service::Etcd;
 use crate::{
     auth, backup, cluster, election, health, kv, lease, lock, maintenance, once, snapshot, watch,
@@ -51,15 +52,12 @@ pub enum Length {
 /// Which node can carry out a method.
 #[derive(Clone, Copy)]
 pub(crate) enum Needs {
-    /// Any node.
+    /// Any node. If the handler calls the service, the service finds the leader.
     Nothing,
     /// Any manager. Only managers have a copy of the entries.
     Copy,
     /// The leader.
     Leader,
-    /// Normally only the leader can carry out the method. If this function returns `true` for a
-    /// request, any manager can carry out that request.
-    LeaderUnless(fn(&Bytes) -> bool),
 }
 
 /// The function that carries out a method.
@@ -70,12 +68,13 @@ pub(crate) enum Handler {
     /// willing to wait.
     Long(Unary),
     /// The client sends a stream of requests. The node sends one response for each request.
-    Each(Unary),
+    Each(Stream),
     /// The client sends a stream of requests. The node sends any number of responses.
-    Stream(fn(&Etcd, Requests) -> Answer<'_, Responses>),
+    Stream(Stream),
 }
 
-type Unary = fn(&Etcd, Bytes) -> Answer<'_, Bytes>;
+type Unary = fn(&Etcd, Bytes) -> Answer<'_, Reply>;
+type Stream = fn(&Etcd, Requests) -> Answer<'_, Responses>;
 
 /// The result of a handler.
 pub(crate) type Answer<'a, T> = Pin<Box<dyn Future<Output = Result<T, Status>> + Send + 'a>>;
@@ -91,7 +90,7 @@ macro_rules! handler {
         })
     };
     ($kind:ident $handler:path) => {
-        Handler::$kind(|etcd, request| Box::pin($handler(etcd, request)))
+        Handler::$kind(|etcd, request| Box::pin($handler(etcd, request).ok_into()))
     };
 }
 
@@ -110,27 +109,27 @@ macro_rules! methods {
 /// All methods. The most frequently used methods come first, because the table is searched
 /// linearly.
 pub(crate) static METHODS: &[Method] = methods! {
-    "/etcdserverpb.KV/Range", "kv/range", Read, Needs::LeaderUnless(kv::is_serializable), Unary kv::range;
-    "/etcdserverpb.KV/Put", "kv/put", Write, Needs::Leader, Unary kv::put;
-    "/etcdserverpb.KV/Txn", "kv/txn", Write, Needs::LeaderUnless(kv::is_serializable_txn), Unary kv::txn;
-    "/etcdserverpb.KV/DeleteRange", "kv/deleterange", Write, Needs::Leader, Unary kv::delete;
-    "/etcdserverpb.KV/Compact", "kv/compaction", Write, Needs::Leader, Long kv::compact;
-    "/etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive", Write, Needs::Leader, Each lease::keep_alive;
-    "/etcdserverpb.Lease/LeaseGrant", "lease/grant", Write, Needs::Leader, Unary lease::grant;
-    "/etcdserverpb.Lease/LeaseRevoke", "lease/revoke", Write, Needs::Leader, Unary lease::revoke;
-    "/etcdserverpb.Lease/LeaseTimeToLive", "lease/timetolive", Read, Needs::Leader, Unary lease::time_to_live;
-    "/etcdserverpb.Lease/LeaseLeases", "lease/leases", Read, Needs::Leader, Unary lease::leases;
-    "/etcdserverpb.Watch/Watch", "watch", Read, Needs::Copy, Stream watch::watch;
-    "/v3lockpb.Lock/Lock", "lock/lock", Write, Needs::Leader, Long lock::lock;
-    "/v3lockpb.Lock/Unlock", "lock/unlock", Write, Needs::Leader, Unary lock::unlock;
-    "/v3electionpb.Election/Campaign", "election/campaign", Write, Needs::Leader, Long election::campaign;
-    "/v3electionpb.Election/Proclaim", "election/proclaim", Write, Needs::Leader, Unary election::proclaim;
-    "/v3electionpb.Election/Leader", "election/leader", Read, Needs::Leader, Unary election::leader;
-    "/v3electionpb.Election/Observe", "election/observe", Read, Needs::Leader, Responses election::observe;
-    "/v3electionpb.Election/Resign", "election/resign", Write, Needs::Leader, Unary election::resign;
+    "/etcdserverpb.KV/Range", "kv/range", Read, Needs::Nothing, Unary kv::range;
+    "/etcdserverpb.KV/Put", "kv/put", Write, Needs::Nothing, Unary kv::put;
+    "/etcdserverpb.KV/Txn", "kv/txn", Write, Needs::Nothing, Unary kv::txn;
+    "/etcdserverpb.KV/DeleteRange", "kv/deleterange", Write, Needs::Nothing, Unary kv::delete;
+    "/etcdserverpb.KV/Compact", "kv/compaction", Write, Needs::Nothing, Long kv::compact;
+    "/etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive", Write, Needs::Nothing, Each lease::keep_alive;
+    "/etcdserverpb.Lease/LeaseGrant", "lease/grant", Write, Needs::Nothing, Unary lease::grant;
+    "/etcdserverpb.Lease/LeaseRevoke", "lease/revoke", Write, Needs::Nothing, Unary lease::revoke;
+    "/etcdserverpb.Lease/LeaseTimeToLive", "lease/timetolive", Read, Needs::Nothing, Unary lease::time_to_live;
+    "/etcdserverpb.Lease/LeaseLeases", "lease/leases", Read, Needs::Nothing, Unary lease::leases;
+    "/etcdserverpb.Watch/Watch", "watch", Read, Needs::Nothing, Stream watch::watch;
+    "/v3lockpb.Lock/Lock", "lock/lock", Write, Needs::Nothing, Long lock::lock;
+    "/v3lockpb.Lock/Unlock", "lock/unlock", Write, Needs::Nothing, Unary lock::unlock;
+    "/v3electionpb.Election/Campaign", "election/campaign", Write, Needs::Nothing, Long election::campaign;
+    "/v3electionpb.Election/Proclaim", "election/proclaim", Write, Needs::Nothing, Unary election::proclaim;
+    "/v3electionpb.Election/Leader", "election/leader", Read, Needs::Nothing, Unary election::leader;
+    "/v3electionpb.Election/Observe", "election/observe", Read, Needs::Nothing, Responses election::observe;
+    "/v3electionpb.Election/Resign", "election/resign", Write, Needs::Nothing, Unary election::resign;
     "/etcdserverpb.Cluster/MemberList", "cluster/member/list", Read, Needs::Nothing, Unary cluster::member_list;
     "/etcdserverpb.Maintenance/Status", "maintenance/status", Read, Needs::Nothing, Unary maintenance::status;
-    "/etcdserverpb.Maintenance/Alarm", "maintenance/alarm", Admin, Needs::Leader, Unary maintenance::alarm;
+    "/etcdserverpb.Maintenance/Alarm", "maintenance/alarm", Admin, Needs::Nothing, Unary maintenance::alarm;
     "/etcdserverpb.Maintenance/Defragment", "maintenance/defragment", Admin, Needs::Nothing, Unary maintenance::defragment;
     "/etcdserverpb.Maintenance/Hash", "maintenance/hash", Read, Needs::Copy, Long maintenance::hash;
     "/etcdserverpb.Maintenance/HashKV", "maintenance/hashkv", Read, Needs::Copy, Long maintenance::hash_kv;
@@ -138,10 +137,10 @@ pub(crate) static METHODS: &[Method] = methods! {
     "/etcdserverpb.Maintenance/MoveLeader", "maintenance/transfer-leadership", Admin, Needs::Leader, Unary maintenance::move_leader;
     "/etcdserverpb.Auth/Authenticate", "auth/authenticate", Anyone, Needs::Nothing, Unary auth::authenticate;
     "/etcdserverpb.Auth/AuthStatus", "auth/status", Anyone, Needs::Nothing, Unary auth::status;
-    "/dui.KV/Once", "", Write, Needs::Leader, Unary once::once;
-    "/dui.Lock/Wait", "", Write, Needs::Leader, Long lock::rounds::wait;
-    "/dui.Lock/Look", "", Read, Needs::Leader, Long lock::shown::look;
-    "/dui.Lock/List", "", Read, Needs::Leader, Long lock::shown::list;
+    "/dui.KV/Once", "", Write, Needs::Nothing, Unary once::once;
+    "/dui.Lock/Wait", "", Write, Needs::Nothing, Long lock::wait;
+    "/dui.Lock/Look", "", Read, Needs::Nothing, Long lock::look;
+    "/dui.Lock/List", "", Read, Needs::Nothing, Long lock::list;
     "/dui.Managers/Backup", "", Admin, Needs::Leader, Responses backup::backup;
     "/grpc.health.v1.Health/Check", "", Anyone, Needs::Nothing, Unary health::check;
     "/grpc.health.v1.Health/Watch", "", Read, Needs::Nothing, Responses health::watch;

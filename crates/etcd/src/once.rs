@@ -7,17 +7,13 @@
 
 use bytes::Bytes;
 use dui_kv::{Change, Once, RequestId};
-use prost::Message;
 use tonic::Status;
 
 use crate::codec::decode;
 use crate::error::refused;
+use crate::kv;
+use crate::reply::Reply;
 use crate::service::Etcd;
-use crate::{kv, lease};
-
-/// Nodes call the gRPC method at this path to forward a write that has a request id. Etcd does not
-/// have this method.
-pub(crate) const PATH: &str = "/dui.KV/Once";
 
 impl Etcd {
     /// Carries out a write like [`Self::unary`], but applies it only once, even if it is sent
@@ -33,25 +29,17 @@ impl Etcd {
         id: RequestId,
     ) -> Result<Bytes, Status> {
         let change = match path {
-            "/etcdserverpb.KV/Txn" => {
-                let txn = kv::decode_txn(request.clone())?;
-                if kv::is_read_only(&txn) {
-                    return self.unary(path, request).await;
-                }
-                Change::Txn(txn)
-            }
+            "/etcdserverpb.KV/Txn" => Change::Txn(kv::decode_txn(request)?),
             "/etcdserverpb.KV/Compact" => Change::Compact(decode(request)?),
-            "/etcdserverpb.Lease/LeaseGrant" => Change::Grant(lease::with_id(request)?),
+            "/etcdserverpb.Lease/LeaseGrant" => Change::Grant(decode(request)?),
             "/etcdserverpb.Lease/LeaseRevoke" => Change::Revoke(decode(request)?),
             _ => return Err(has_no_id()),
         };
-        let change = Some(change);
-        let once = Once { id, change }.encode_to_vec();
-        self.unary(PATH, once.into()).await
+        kv::write(self, change.once(id)).await?.whole().await
     }
 }
 
-pub(crate) async fn once(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
+pub(crate) async fn once(etcd: &Etcd, request: Bytes) -> Result<Reply, Status> {
     Once::check_bytes(&request).map_err(refused)?;
     let once: Once = decode(request)?;
     // Accept only the kinds of change that `unary_once` sends. Some other kinds are

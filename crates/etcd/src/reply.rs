@@ -60,7 +60,6 @@ impl From<Bytes> for Reply {
     }
 }
 
-#[allow(dead_code, reason = "the handlers still return whole messages")]
 impl Reply {
     /// The answer of this node's store.
     pub(crate) fn local(answer: Answer, header: &Header) -> Self {

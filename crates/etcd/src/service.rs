@@ -5,17 +5,16 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dui_kv::{Change, Header, Response, Store};
+use bytes::Bytes;
+use dui_kv::{Body, Header, Response, Store};
 use dui_node::consistent::Consistent;
+use dui_node::service::Service;
 use dui_node::{Budget, Consumer, Handle, HandleError};
-use tokio::time::timeout;
 use tonic::Status;
 
 use crate::caller::Caller;
-use crate::error::{Problem, status};
-use crate::lock::order::Orders;
+use crate::error::Problem;
 use crate::tunnels::Tunnels;
-use crate::watch::Feeds;
 
 /// The longest time to wait for a leader and a response.
 pub(crate) const TIME_MAX: Duration = Duration::from_secs(5);
@@ -25,14 +24,20 @@ pub(crate) const TIME_MAX: Duration = Duration::from_secs(5);
 /// A clone is cheap. A new instance is also cheap, because no connection is opened before
 /// the first request.
 #[derive(Clone)]
-pub struct Etcd(Arc<Shared>, Option<Arc<Caller>>);
+pub struct Etcd {
+    shared: Arc<Shared>,
+    service: Service,
+    caller: Caller,
+    /// Whether another node has sent the request. It must not go on to a third node.
+    pub(crate) is_forwarded: bool,
+    /// Whether a stream tells its client when there is no leader.
+    pub(crate) wants_leader: bool,
+}
 
 struct Shared {
     handle: Handle,
     consistent: Consistent,
-    tunnels: Tunnels,
-    feeds: Feeds,
-    orders: Orders,
+    tunnels: Arc<Tunnels>,
     settings: Settings,
 }
 
@@ -72,44 +77,70 @@ impl Etcd {
     /// Creates the API of a node.
     pub fn new(handle: Handle, settings: Settings) -> Self {
         let consistent = handle.consistent();
-        let shared = Shared {
-            tunnels: Tunnels::new(consistent.clone()),
-            feeds: Feeds::new(consistent.clone()),
-            orders: Orders::default(),
+        let (tunnels, service) = (Arc::new(Tunnels::new(consistent.clone())), handle.service());
+        service.reach_older_leaders(Arc::<Tunnels>::downgrade(&tunnels));
+        let shared = Arc::new(Shared {
             handle,
             consistent,
+            tunnels,
             settings,
-        };
-        Self(Arc::new(shared), None)
+        });
+        Self {
+            shared,
+            service,
+            caller: Caller::default(),
+            is_forwarded: false,
+            wants_leader: false,
+        }
     }
 
     /// Returns a handle to this API for one client. The client's watches count towards its memory
     /// limit. If a login fails, the log shows the client's address.
-    ///
-    /// A call needs such a handle only if it can create a watch or log in.
     #[must_use]
     pub fn for_caller(&self, caller: Caller) -> Self {
-        Self(self.0.clone(), Some(Arc::new(caller)))
+        let etcd = self.clone();
+        Self {
+            service: etcd.service.for_client(caller.consumer.clone()),
+            caller,
+            ..etcd
+        }
+    }
+
+    /// Returns a handle for the requests that another node has forwarded.
+    pub(crate) fn forwarded(self) -> Self {
+        Self {
+            service: self.service.forwarded(),
+            is_forwarded: true,
+            ..self
+        }
+    }
+
+    /// Returns a handle whose requests wait this long for their answers.
+    pub(crate) fn with_timeout(self, timeout: Duration) -> Self {
+        Self {
+            service: self.service.with_timeout(timeout),
+            ..self
+        }
     }
 
     /// The client whose limits apply to this request.
     pub(crate) fn consumer(&self) -> Option<&Consumer> {
-        self.1.as_ref()?.consumer.as_ref()
+        self.caller.consumer.as_ref()
     }
 
     /// The address of the client of this request.
     pub(crate) fn address(&self) -> Option<IpAddr> {
-        self.1.as_ref()?.address
+        self.caller.address
     }
 
     /// The handle of the node that serves this API.
     pub(crate) fn handle(&self) -> &Handle {
-        &self.0.handle
+        &self.shared.handle
     }
 
     /// The consistent entries of the cluster.
     pub(crate) fn consistent(&self) -> &Consistent {
-        &self.0.consistent
+        &self.shared.consistent
     }
 
     /// The memory budget of the node for requests and responses.
@@ -119,22 +150,17 @@ impl Etcd {
 
     /// The connections to other nodes.
     pub(crate) fn tunnels(&self) -> &Tunnels {
-        &self.0.tunnels
+        &self.shared.tunnels
     }
 
-    /// The watches of all clients.
-    pub(crate) fn feeds(&self) -> &Feeds {
-        &self.0.feeds
-    }
-
-    /// The sorted queues of locks and elections.
-    pub(crate) fn orders(&self) -> &Orders {
-        &self.0.orders
+    /// The service to which this API translates.
+    pub fn service(&self) -> &Service {
+        &self.service
     }
 
     /// The settings of this API.
     pub(crate) fn settings(&self) -> &Settings {
-        &self.0.settings
+        &self.shared.settings
     }
 
     /// The header for a response. Its revision is 0.
@@ -143,12 +169,12 @@ impl Etcd {
         header.ok_or_else(|| Problem::NoLeader.status())
     }
 
-    /// Writes a change, with a timeout. Without the timeout, the write could wait for ever on a
-    /// leader that has lost contact with the majority.
-    pub(crate) async fn write(&self, change: Change) -> Result<Response, Status> {
-        let written = timeout(TIME_MAX, self.consistent().write(change)).await;
-        let written = written.map_err(|_| Problem::TimedOut.status())?;
-        written.map_err(status)
+    /// The response to a write that has only a header.
+    pub(crate) async fn done(&self, revision: i64) -> Result<Bytes, Status> {
+        // `NoLeader` would tell the client that nothing has changed.
+        let header = self.header().await.map_err(|_| Problem::Stopped.status())?;
+        let body = Body::Done;
+        Ok(Response { revision, body }.encode(&header).into())
     }
 
     /// Returns this node's own copy of the store. Only managers have a copy.

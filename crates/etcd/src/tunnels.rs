@@ -1,4 +1,5 @@
-//! Tunnels: HTTP/2 connections over which this node sends requests to other nodes.
+//! Tunnels: HTTP/2 connections over which this node sends requests to other nodes. They carry
+//! maintenance calls, and all requests for a leader of an [older](crate::older) release.
 //!
 //! A node has at most two connections to each node that it calls: one for unary requests, and one
 //! for streaming calls. The receiving node trusts the caller because the caller is a cluster
@@ -83,15 +84,6 @@ impl Tunnels {
     /// Selects the caller's runtime as the runtime that drives all connections.
     pub(crate) fn drive_here(&self) {
         self.runtime.get_or_init(Handle::current);
-    }
-
-    /// Runs a task on the runtime that drives the connections.
-    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        // If no runtime is set, this node does not serve clients yet. In that case, the
-        // task is dropped.
-        if let Some(runtime) = self.runtime.get() {
-            runtime.spawn(task);
-        }
     }
 
     /// Sends one request to another node, and returns its response.

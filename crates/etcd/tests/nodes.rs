@@ -387,3 +387,23 @@ async fn a_message_that_is_too_long_is_refused_as_by_etcd() {
         assert_eq!(status.unwrap(), "8", "{path}");
     }
 }
+
+#[tokio::test]
+async fn all_renewals_that_have_arrived_share_a_log_record() {
+    let nodes = TestNode::pair("batch").await;
+    nodes[0]
+        .post("/v3/lease/grant", r#"{"ID":7,"TTL":60}"#)
+        .await;
+    let records = || nodes[0].node.handle().group().unwrap().status.last;
+    for node in &nodes {
+        let before = records();
+        let renewals = Full::new(Bytes::from(b"\0\0\0\0\x02\x08\x07".repeat(10_000)));
+        let request = Request::post("/etcdserverpb.Lease/LeaseKeepAlive").body(renewals);
+        let responses = node.etcd.grpc(request.unwrap()).await.into_body();
+        let responses = responses.collect().await.unwrap().to_bytes();
+        let renewed = responses.windows(4).filter(|it| it == b"\x10\x07\x18\x3c");
+        assert_eq!(renewed.count(), 10_000);
+        // The leader also writes a few records of its own.
+        assert!(records() - before < 10);
+    }
+}

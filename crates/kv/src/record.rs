@@ -136,6 +136,12 @@ impl Record {
     }
 }
 
+impl From<KeyValue<'_>> for Record {
+    fn from(version: KeyValue<'_>) -> Self {
+        Self::new(0, version)
+    }
+}
+
 impl fmt::Debug for Record {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.fields().fmt(f)

@@ -367,7 +367,7 @@ pub struct LeaseGrantRequest {
     /// The time to live, in seconds.
     #[prost(int64, tag = "1")]
     pub ttl: i64,
-    /// The id of the lease. If the client sends 0, the crate `dui-etcd` chooses
+    /// The id of the lease. If the client sends 0, the node chooses
     /// a random id above 0.
     #[prost(int64, tag = "2")]
     pub id: i64,

@@ -83,6 +83,7 @@ pub struct Handle {
     /// network (`dui doctor`).
     pub(crate) rpc: Option<RpcClient>,
     pub(crate) tunnels: Arc<Tunnels>,
+    pub(crate) service: Arc<crate::service::State>,
     pub(crate) desk: Arc<Desk>,
     pub(crate) security: Arc<Security>,
     pub(crate) budget: Budget,

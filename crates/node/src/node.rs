@@ -41,7 +41,7 @@ use crate::query::{Desk, QueryService};
 use crate::rpc::{RpcClient, RpcServer};
 use crate::storage::{Reckoning, State, StorageError, Store, Writer, off_thread};
 use crate::streams::{Security, Streams};
-use crate::{clock, entries};
+use crate::{clock, entries, service};
 
 /// A running node. If this value is dropped, the node stops at once, without telling the cluster
 /// that it is leaving. [`Node::stop`] does the same.
@@ -248,6 +248,7 @@ impl Node {
             runner = Some(Box::new(task).spawn());
         }
         let handle = Handle {
+            service: service::State::new(&managers, rpc.clone()),
             core,
             history,
             providers: board,
@@ -270,6 +271,7 @@ impl Node {
             };
             let node = handle.clone();
             rpc_server.open(Arc::new(HealthService { node, rest }));
+            tokio::spawn(service::serve(handle.service(), rpc_server.links()));
             tokio::spawn(health::watch(handle.clone()));
         }
         Ok(Node {

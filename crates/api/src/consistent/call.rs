@@ -1,23 +1,14 @@
-//! Call: sends a request to etcd's API, and reads the response.
+//! Call: sends a request to the node's service, and turns its errors into refusals.
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use dui_client::Code;
-use dui_kv::{Error, RequestId};
-use prost::Message;
-use tonic::Status;
+use dui_kv::{Change, Error, RequestId, Response, TxnRequest};
+use dui_node::service::{self, TxnOutcome};
 use utoipa::IntoParams;
 
 use crate::app::App;
 use crate::exchange::refusal::Refusal;
-
-pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";
-pub(super) const TXN: &str = "/etcdserverpb.KV/Txn";
-pub(super) const COMPACT: &str = "/etcdserverpb.KV/Compact";
-pub(super) const GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";
-pub(super) const REVOKE: &str = "/etcdserverpb.Lease/LeaseRevoke";
-pub(super) const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
-pub(super) const LEASES: &str = "/etcdserverpb.Lease/LeaseLeases";
 
 /// Maps errors of the key-value store to the error code and the advice that HTTP clients get.
 const REFUSED: &[(Error, Code, &str)] = &[
@@ -67,8 +58,6 @@ const REFUSED: &[(Error, Code, &str)] = &[
         "a transaction must not write a key twice",
     ),
 ];
-/// etcd's error message for a request that waited for a leader without success.
-const NO_LEADER: &str = "etcdserver: no leader";
 
 /// The optional id of a request. With an id, a client can retry a write, and the write
 /// is still executed only once.
@@ -101,63 +90,60 @@ pub(crate) struct OnceHeader {
     dui_request_id: Option<String>,
 }
 
-/// Sends a request that only reads.
-pub(super) async fn read<T: Message + Default>(
-    app: &App,
-    method: &str,
-    request: &impl Message,
-) -> Result<T, Refusal> {
-    exchange(app, method, request, None, Code::NoAnswer).await
-}
-
-/// Sends a write request. If the request has an id, the managers execute it only once,
-/// even if the client retries it.
-pub(super) async fn write<T: Message + Default>(
-    app: &App,
-    method: &str,
-    request: &impl Message,
-    Once(id): Once,
-) -> Result<T, Refusal> {
-    exchange(app, method, request, id, Code::OutcomeUnknown).await
-}
-
-async fn exchange<T: Message + Default>(
-    app: &App,
-    method: &str,
-    request: &impl Message,
-    id: Option<RequestId>,
-    unanswered: Code,
-) -> Result<T, Refusal> {
-    let request = request.encode_to_vec().into();
-    let answer = match id {
-        Some(id) => app.etcd().unary_once(method, request, id).await,
-        None => app.etcd().unary(method, request).await,
+/// Makes a change. If the request has an id, the managers execute it only once, even if the client
+/// retries it.
+pub(super) async fn write(app: &App, change: Change, Once(id): Once) -> Result<Response, Refusal> {
+    let change = match id {
+        Some(id) => change.once(id),
+        None => change,
     };
-    let answer = answer.map_err(|status| refusal(&status, unanswered))?;
-    // Decoding should not fail, because all nodes of a cluster use the same message format.
-    T::decode(answer).map_err(|why| Refusal::new(Code::Internal, why.to_string()))
+    app.service().change(change).await.map_err(unwritten)
 }
 
-/// Converts a gRPC status to a refusal. If it is unknown whether the request was executed, the
-/// refusal gets the error code `unanswered` (the second argument).
-pub(crate) fn refusal(status: &Status, unanswered: Code) -> Refusal {
-    let message = status.message();
-    let mut refused = REFUSED.iter();
-    if let Some((_, code, detail)) = refused.find(|(error, ..)| error.to_string() == message) {
+/// The same as [`write`], for a transaction.
+pub(super) async fn transact(
+    app: &App,
+    txn: TxnRequest,
+    once: Once,
+) -> Result<TxnOutcome, Refusal> {
+    let response = write(app, Change::Txn(txn), once).await?;
+    response.try_into().map_err(unwritten)
+}
+
+/// The refusal of a request that the client can safely send again.
+pub(crate) fn unread(error: service::Error) -> Refusal {
+    refusal(error, Code::NoAnswer)
+}
+
+/// The refusal of a write.
+pub(super) fn unwritten(error: service::Error) -> Refusal {
+    refusal(error, Code::OutcomeUnknown)
+}
+
+/// `unanswered` is the code for a request that may have been executed.
+fn refusal(error: service::Error, unanswered: Code) -> Refusal {
+    use service::Error::{AnswerTooLarge, NoLeader, Other, Overloaded, Refused, Unsupported};
+    if let Some((_, code, detail)) = REFUSED.iter().find(|it| error == Refused(it.0)) {
         return Refusal::new(*code, *detail);
     }
-    let (code, remedy) = match status.code() {
-        _ if message == NO_LEADER => (
+    let (code, remedy) = match error {
+        NoLeader(_) => (
             Code::NoLeader,
             ": GET /v1/leader says why; reads with stale=true need no leader",
         ),
-        _ if message.starts_with("cluster_version: ") => (Code::NotDone, ""),
-        // dui's own error messages already tell the client what to do, so append no advice.
-        tonic::Code::ResourceExhausted if message.starts_with("dui: ") => (Code::Overloaded, ""),
-        tonic::Code::ResourceExhausted => (Code::Overloaded, ": try again in a moment"),
+        Unsupported(_) => (Code::NotDone, ""),
+        Overloaded => (Code::Overloaded, ": try again in a moment"),
+        AnswerTooLarge => (Code::Overloaded, ""),
+        Other { code, .. } if code == tonic::Code::ResourceExhausted as u8 => {
+            (Code::Overloaded, "")
+        }
         _ => (unanswered, ""),
     };
-    Refusal::new(code, format!("{message}{remedy}"))
+    // Both APIs describe an error in the same words.
+    Refusal::new(
+        code,
+        format!("{}{remedy}", dui_etcd::status(error).message()),
+    )
 }
 
 #[cfg(test)]
@@ -165,39 +151,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_status_becomes_a_code_that_says_whether_something_was_done() {
-        for (status, expected) in [
-            (
-                Status::out_of_range("etcdserver: mvcc: required revision has been compacted"),
-                Code::Compacted,
-            ),
-            (
-                Status::not_found("etcdserver: requested lease not found"),
-                Code::UnknownLease,
-            ),
-            (
-                Status::resource_exhausted("etcdserver: mvcc: database space exceeded"),
-                Code::EntriesFull,
-            ),
-            (
-                Status::resource_exhausted("etcdserver: too many requests"),
-                Code::Overloaded,
-            ),
-            (Status::unavailable("etcdserver: no leader"), Code::NoLeader),
-            (
-                Status::unavailable("etcdserver: request timed out"),
-                Code::OutcomeUnknown,
-            ),
+    fn an_error_becomes_a_code_that_says_whether_something_was_done() {
+        for (error, expected) in [
+            (Error::Compacted.into(), Code::Compacted),
+            (Error::LeaseNotFound.into(), Code::UnknownLease),
+            (Error::NoSpace.into(), Code::EntriesFull),
+            (service::Error::Overloaded, Code::Overloaded),
+            (service::Error::NoLeader(String::new()), Code::NoLeader),
+            (service::Error::Unsupported(String::new()), Code::NotDone),
+            (service::Error::TimedOut, Code::OutcomeUnknown),
         ] {
-            let refusal = refusal(&status, Code::OutcomeUnknown);
-            assert!(refusal.problem().is(expected), "{status}: {refusal:?}");
+            let refusal = unwritten(error);
+            assert!(refusal.problem().is(expected), "{refusal:?}");
         }
     }
 
     #[test]
     fn a_client_that_reads_too_much_at_once_is_not_told_to_try_again() {
-        let status = Status::resource_exhausted("dui: it is too large: read less at once");
-        let refusal = refusal(&status, Code::NoAnswer);
+        let refusal = unread(service::Error::AnswerTooLarge);
         assert!(refusal.problem().is(Code::Overloaded));
         assert!(refusal.problem().detail.ends_with("read less at once"));
     }

@@ -1,19 +1,19 @@
-//! Conversion: from the messages of etcd to the types of this API, and back.
+//! Conversion: from the types of the store to the types of this API, and back.
 
 use dui_client::{Code, ConsistentEntry};
-use dui_kv::{Header, RangeRequest};
+use dui_kv::{RangeRequest, Record};
 
-use super::messages::KeyValue;
 use crate::exchange::refusal::Refusal;
 use crate::shared::entry_json::value_bytes;
 
 /// The JSON size of an entry, excluding its key and its value.
 const REST: usize = 256;
 
-pub(crate) fn entry(kv: KeyValue) -> ConsistentEntry {
+pub(crate) fn entry(record: Record) -> ConsistentEntry {
+    let kv = record.fields();
     ConsistentEntry {
-        key: String::from_utf8_lossy(&kv.key).into_owned(),
-        value: kv.value.into(),
+        key: String::from_utf8_lossy(kv.key).into_owned(),
+        value: kv.value.to_vec().into(),
         revision: number(kv.mod_revision),
         create_revision: number(kv.create_revision),
         version: number(kv.version),
@@ -22,19 +22,15 @@ pub(crate) fn entry(kv: KeyValue) -> ConsistentEntry {
 }
 
 /// The approximate size of the entry as JSON, in bytes.
-pub(crate) fn json_bytes(kv: &KeyValue) -> usize {
-    REST + value_bytes(&kv.key) + value_bytes(&kv.value)
+pub(crate) fn json_bytes(record: &Record) -> usize {
+    let kv = record.fields();
+    REST + value_bytes(kv.key) + value_bytes(kv.value)
 }
 
 /// Converts a revision, a version or an entry count to `u64`. The managers never use
 /// negative numbers for these.
 pub(crate) fn number(number: i64) -> u64 {
     u64::try_from(number).unwrap_or_default()
-}
-
-/// The revision in the header of a response.
-pub(super) fn revision_in(header: Option<Header>) -> u64 {
-    number(header.map_or(0, |header| header.revision))
 }
 
 /// Converts a revision to `i64`, as etcd's messages require. Every revision that occurs
@@ -123,12 +119,12 @@ mod tests {
 
     #[test]
     fn a_key_of_other_bytes_is_shown_and_a_value_keeps_them() {
-        let shown = entry(KeyValue {
-            key: vec![b'a', 0xff],
-            value: vec![0xff],
+        let shown = entry(Record::from(dui_kv::KeyValue {
+            key: b"a\xff",
+            value: &[0xff],
             mod_revision: 7,
-            ..KeyValue::default()
-        });
+            ..Default::default()
+        }));
         assert_eq!((&*shown.key, shown.revision), ("a\u{fffd}", 7));
         assert_eq!(shown.value.as_bytes(), [0xff]);
         assert_eq!(shown.lease, None);

@@ -5,8 +5,8 @@
 
 use axum::extract::State;
 use dui_client::{Code, ElectionList, HeldLock, LockQueue, Problem, Revision};
-use dui_etcd::Wanted;
 use dui_kv::{CompareResult, CompareTarget, Operand, Operation, PutRequest};
+use dui_node::service::Wanted;
 use serde::Deserialize;
 use utoipa::IntoParams;
 

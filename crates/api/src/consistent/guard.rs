@@ -8,11 +8,10 @@
 //! entry with the client's token, and writes only if the two are equal.
 
 use dui_client::Code;
-use dui_kv::{Compare, CompareResult, CompareTarget, Operand, Operation, RequestOp};
+use dui_kv::{Body, Compare, CompareResult, CompareTarget, Operand, Operation, RequestOp};
 
 use super::condition::compare;
 use super::convert::range;
-use super::messages::{OperationDone, Outcome};
 use crate::exchange::refusal::{Refusal, short};
 
 /// The lock that the client must hold for its write to succeed.
@@ -52,12 +51,12 @@ impl<'a> Guard<'a> {
 
     /// Returns a refusal if the client has lost the lock. `answer` is the result of reading the
     /// lock's key: see the method `question`.
-    pub(super) fn refusal(&self, answer: Option<&OperationDone>) -> Option<Refusal> {
-        let place = match answer.and_then(|answer| answer.outcome.as_ref()) {
-            Some(Outcome::Range(found)) => found.kvs.first(),
+    pub(super) fn refusal(&self, answer: Option<&Body>) -> Option<Refusal> {
+        let place = match answer {
+            Some(Body::Range(found)) => found.kvs.first(),
             _ => None,
         };
-        if place.is_some_and(|place| place.create_revision == self.token) {
+        if place.is_some_and(|place| place.fields().create_revision == self.token) {
             return None;
         }
         let detail = format!(

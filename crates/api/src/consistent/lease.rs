@@ -5,13 +5,12 @@ use std::time::Duration;
 
 use axum::extract::State;
 use dui_client::{Code, Lease, LeaseList, Problem, Revision, parse_duration};
-use dui_kv::{LeaseGrantRequest, LeaseRevokeRequest};
+use dui_kv::{Body, Change, LeaseGrantRequest, LeaseRevokeRequest};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::call::{GRANT, KEEP_ALIVE, LEASES, Once, OnceHeader, REVOKE, read, write};
-use super::convert::{lease, lease_id, number, revision_in};
-use super::messages::{Done, LeaseId, LeaseTtl, Leases};
+use super::call::{Once, OnceHeader, unread, write};
+use super::convert::{lease, lease_id, number};
 use crate::app::App;
 use crate::exchange::answer::Json;
 use crate::exchange::extract::{Query, Segment};
@@ -52,7 +51,9 @@ pub(crate) async fn grant(
         // The id 0 makes the managers choose a random id.
         id: 0,
     };
-    let granted: LeaseTtl = write(&app, GRANT, &request, once).await?;
+    let Body::Lease(granted) = write(&app, Change::Grant(request), once).await?.body else {
+        return Err(Refusal::new(Code::Internal, "no lease came back"));
+    };
     Ok(Json(shown(granted.id, granted.ttl)))
 }
 
@@ -72,17 +73,15 @@ pub(crate) async fn keep_alive(
     State(app): State<App>,
     Segment(id): Segment,
 ) -> Result<Json<Lease>, Refusal> {
-    let request = LeaseId { id: lease(&id)? };
-    // A renewal changes the lease, but it is sent with `read`. The function `write` would return a
-    // special error if the outcome is unknown. The client does not need that error, because it can
-    // safely renew the lease again.
-    let kept: LeaseTtl = read(&app, KEEP_ALIVE, &request).await?;
-    if kept.ttl == 0 {
+    let id = lease(&id)?;
+    let renewed = app.service().renew(vec![id]).await.map_err(unread)?;
+    let ttl = renewed.ttls.first().copied().unwrap_or(0);
+    if ttl == 0 {
         let detail = "there is no such lease: it has ended or never existed; GET /v1/leases \
                       lists all leases";
         return Err(Refusal::new(Code::UnknownLease, detail));
     }
-    Ok(Json(shown(kept.id, kept.ttl)))
+    Ok(Json(shown(id, ttl)))
 }
 
 /// Revoke a lease, and delete the entries that are attached to it.
@@ -105,8 +104,8 @@ pub(crate) async fn revoke(
     once: Once,
 ) -> Result<Json<Revision>, Refusal> {
     let request = LeaseRevokeRequest { id: lease(&id)? };
-    let revoked: Done = write(&app, REVOKE, &request, once).await?;
-    let revision = revision_in(revoked.header);
+    let revoked = write(&app, Change::Revoke(request), once).await?;
+    let revision = number(revoked.revision);
     Ok(Json(Revision { revision }))
 }
 
@@ -116,7 +115,7 @@ pub(crate) async fn revoke(
     responses((status = 200, body = LeaseList, description = "The ids of all leases"), Always, AgreedReads)
 )]
 pub(crate) async fn list(State(app): State<App>) -> Result<Json<LeaseList>, Refusal> {
-    let list: Leases = read(&app, LEASES, &()).await?;
+    let list = app.service().leases().await.map_err(unread)?;
     let leases = list.leases.into_iter().map(|lease| lease_id(lease.id));
     let leases = leases.collect();
     Ok(Json(LeaseList { leases }))

@@ -5,7 +5,7 @@
 
 use axum::extract::State;
 use dui_client::{Code, HeldLock, LockList, LockQueue, Problem, Revision};
-use dui_etcd::Wanted;
+use dui_node::service::Wanted;
 use serde::Deserialize;
 use utoipa::IntoParams;
 

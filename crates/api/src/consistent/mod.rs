@@ -1,7 +1,7 @@
 //! Consistent entries: the routes that read, write and list the entries that the
 //! managers replicate with Raft.
 //!
-//! Each request is translated to a request for etcd's API, and the response is
+//! Each request is translated to a call of the node's service, and the response is
 //! translated to JSON. So both APIs follow the same rules.
 
 mod call;
@@ -11,7 +11,6 @@ pub(crate) mod elections;
 mod guard;
 pub(crate) mod lease;
 pub(crate) mod locks;
-pub(crate) mod messages;
 mod page;
 mod queue;
 pub(crate) mod txn;
@@ -21,7 +20,9 @@ use axum::http::header::ETAG;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use dui_client::{Code, ConsistentEntry, ConsistentList, ConsistentWritten, Problem};
-use dui_kv::{DeleteRangeRequest, Operation, PutRequest, RequestOp, TxnRequest};
+use dui_kv::{
+    Body as Outcome, DeleteRangeRequest, Operation, PutRequest, Record, RequestOp, TxnRequest,
+};
 use dui_node::core::EntryKey;
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
@@ -38,10 +39,9 @@ use crate::exchange::openapi::{AgreedReads, AgreedWrites, Always, Octets};
 use crate::exchange::refusal::{Refusal, short};
 use crate::exchange::target::{MaybeTarget, Target};
 
-pub(crate) use call::refusal;
-use call::{Once, OnceHeader, RANGE, TXN, read as ask, write};
+pub(crate) use call::unread;
+use call::{Once, OnceHeader, transact};
 use guard::Guard;
-use messages::{Found, KeyValue, Outcome, TxnDone};
 
 /// The maximum size of a request in bytes, including the key.
 pub(crate) const VALUE_BYTES_MAX: usize = dui_kv::REQUEST_BYTES_MAX;
@@ -155,7 +155,7 @@ pub(crate) async fn put(
     });
     let (revision, done) = write_one(&app, &key, put, &query, &headers, once).await?;
     let previous = match done {
-        Outcome::Put(put) => put.prev_kv,
+        Outcome::Put { prev_kv } => prev_kv,
         _ => None,
     };
     Ok(written(&key, revision, previous))
@@ -190,9 +190,10 @@ pub(crate) async fn delete(
     });
     let (revision, done) = write_one(&app, &key, delete, &query, &headers, once).await?;
     match done {
-        Outcome::Delete(done) if done.deleted > 0 => {
-            Ok(written(&key, revision, done.prev_kvs.into_iter().next()))
-        }
+        Outcome::Delete {
+            deleted: 1..,
+            prev_kvs,
+        } => Ok(written(&key, revision, prev_kvs.into_iter().next())),
         _ => Err(unknown(&key)),
     }
 }
@@ -345,21 +346,21 @@ async fn read_one(
     let mut range = convert::range(key.as_str(), false);
     range.revision = convert::parse_revision(query.rev.as_deref())?;
     range.serializable = switch("stale", query.stale.as_deref())?;
-    let found: Found = ask(app, RANGE, &range).await?;
+    let (found, _) = app.service().range(range).await.map_err(unread)?;
     let found = found.kvs.into_iter().next().ok_or_else(|| unknown(key))?;
-    let etag = etag(found.mod_revision);
+    let etag = etag(found.mod_revision());
     if is_known(headers, &etag) {
         return Ok((StatusCode::NOT_MODIFIED, [(ETAG, etag)]).into_response());
     }
     let is_raw = octets::are_wanted(headers);
     in_flight
         .answer_more(match is_raw {
-            true => found.value.len(),
+            true => found.fields().value.len(),
             false => convert::json_bytes(&found),
         })
         .await?;
     let mut response = if is_raw {
-        octets::answer(found.value, None)
+        octets::answer(found.fields().value.to_vec(), None)
     } else {
         Json(convert::entry(found)).into_response()
     };
@@ -387,9 +388,9 @@ async fn write_one(
         }],
         failure: guard.iter().map(Guard::question).collect(),
     };
-    let done: TxnDone = write(app, TXN, &txn, once).await?;
+    let done = transact(app, txn, once).await?;
     if !done.succeeded {
-        let lost = guard.and_then(|guard| guard.refusal(done.responses.first()));
+        let lost = guard.and_then(|guard| guard.refusal(done.results.first()));
         if let Some(lost) = lost {
             return Err(lost);
         }
@@ -399,14 +400,13 @@ async fn write_one(
         );
         return Err(Refusal::new(Code::ConditionFailed, detail));
     }
-    let revision = convert::revision_in(done.header);
-    let result = done.responses.into_iter().next();
-    let result = result.and_then(|result| result.outcome);
+    let revision = convert::number(done.revision);
+    let result = done.results.into_iter().next();
     let result = result.ok_or_else(|| Refusal::new(Code::Internal, "no result came back"))?;
     Ok((revision, result))
 }
 
-fn written(key: &EntryKey, revision: u64, previous: Option<KeyValue>) -> Response {
+fn written(key: &EntryKey, revision: u64, previous: Option<Record>) -> Response {
     let etag = etag(revision);
     let written = ConsistentWritten {
         key: key.to_string(),

@@ -4,9 +4,8 @@ use dui_client::{Binary, Code, ConsistentList};
 use dui_kv::RangeRequest;
 use serde::{Deserialize, Serialize};
 
-use super::call::{RANGE, read};
+use super::call::unread;
 use super::convert::{entry, json_bytes, keys, number};
-use super::messages::Found;
 use crate::app::App;
 use crate::exchange::in_flight::InFlight;
 use crate::exchange::listing::{self, PAGE_BYTES};
@@ -46,9 +45,9 @@ pub(super) async fn page(
     let (mut entries, mut bytes) = (Vec::new(), 0);
     let after = loop {
         range.limit = READ_MAX.min(limit - entries.len()) as i64;
-        let read: Found = read(app, RANGE, &range).await?;
+        let (read, revision) = app.service().range(range.clone()).await.map_err(unread)?;
         if range.revision == 0 {
-            range.revision = read.header.map_or(0, |header| header.revision);
+            range.revision = revision;
         }
         let mut more = read.more;
         for kv in read.kvs {
@@ -59,7 +58,7 @@ pub(super) async fn page(
             let size = json_bytes(&kv);
             in_flight.answer_more(size).await?;
             bytes += size;
-            range.key.clone_from(&kv.key);
+            kv.key().clone_into(&mut range.key);
             entries.push(entry(kv));
         }
         if !more {

@@ -8,15 +8,14 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dui_client::{Code, HeldLock, LockPlace, LockQueue, Revision, parse_duration, rfc3339};
-use dui_etcd::{LIST, LOOK, Looked, Queue, Queues, Shown, Standing, WAIT, Wanted, lock_key};
 use dui_kv::{Compare, DeleteRangeRequest, Operation, RequestOp, TxnRequest};
+use dui_node::service::{Looked, Queue, Queues, Shown, Wanted, lock_key};
 use serde::Deserialize;
 use tokio::time::timeout;
 use utoipa::IntoParams;
 
-use super::call::{Once, TXN, read, write};
-use super::convert::{lease_id, number, revision_in};
-use super::messages::TxnDone;
+use super::call::{Once, transact, unread, unwritten};
+use super::convert::{lease_id, number};
 use crate::access::auth::Principal;
 use crate::access::permit::Permit;
 use crate::app::App;
@@ -83,10 +82,10 @@ pub(super) async fn take(
     wanted: Wanted,
 ) -> Result<Json<HeldLock>, Refusal> {
     let time = Duration::from_millis(wanted.wait_ms) + GRACE;
-    let waiting = write::<Standing>(app, WAIT, &wanted, Once(None));
+    let waiting = app.service().wait(wanted.clone());
     let permit = Permit::new(app, client);
     let standing = permit.wait_for(timeout(time, waiting)).await?;
-    let standing = standing.map_err(|_| held(&name, b""))??;
+    let standing = standing.map_err(|_| held(&name, b""))?.map_err(unwritten)?;
     if !standing.is_held {
         return Err(held(&name, &standing.first));
     }
@@ -113,8 +112,8 @@ pub(super) async fn change(
         }],
         failure: Vec::new(),
     };
-    let done: TxnDone = write(app, TXN, &txn, once).await?;
-    let revision = revision_in(done.header);
+    let done = transact(app, txn, once).await?;
+    let revision = number(done.revision);
     Ok(done.succeeded.then_some(Revision { revision }))
 }
 
@@ -167,13 +166,13 @@ pub(super) async fn look(
         wait_ms,
     };
     let time = Duration::from_millis(wait_ms) + GRACE;
-    let looking = timeout(time, read::<Queue>(app, LOOK, &looked));
+    let looking = timeout(time, app.service().look(looked.clone()));
     let queue = Permit::new(app, client).wait_for(looking).await?;
     let queue = match queue {
-        Ok(queue) => queue?,
+        Ok(queue) => queue.map_err(unread)?,
         Err(_) => {
             looked.wait_ms = 0;
-            read(app, LOOK, &looked).await?
+            app.service().look(looked).await.map_err(unread)?
         }
     };
     Ok(Json(shown(queue, now_ms())))
@@ -185,7 +184,7 @@ pub(super) async fn all(
     in_flight: &InFlight,
     are_locks: bool,
 ) -> Result<Vec<LockQueue>, Refusal> {
-    let Queues { queues } = read(app, LIST, &()).await?;
+    let Queues { queues } = app.service().queues().await.map_err(unread)?;
     let is_wanted = |queue: &Queue| {
         let first = queue.places.first();
         first.is_some_and(|first| of_lock(&first.value).is_some() == are_locks)

@@ -7,18 +7,16 @@ use dui_client::{
     TxnOperationResult, TxnResult,
 };
 use dui_kv::{
-    CompactionRequest, CompareResult, CompareTarget, DeleteRangeRequest, Operand, Operation,
-    PutRequest, RequestOp, TxnRequest,
+    Body as Outcome, Change, CompactionRequest, CompareResult, CompareTarget, DeleteRangeRequest,
+    Operand, Operation, PutRequest, RequestOp, TxnRequest,
 };
+use dui_node::service::is_read_only;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::call::{COMPACT, Once, OnceHeader, TXN, write};
+use super::call::{Once, OnceHeader, transact, write};
 use super::condition::compare;
-use super::convert::{
-    entry, json_bytes, lease, number, parse_revision, range, revision, revision_in,
-};
-use super::messages::{Done, OperationDone, Outcome, TxnDone};
+use super::convert::{entry, json_bytes, lease, number, parse_revision, range, revision};
 use crate::app::App;
 use crate::exchange::answer::Json;
 use crate::exchange::body::Body;
@@ -81,12 +79,22 @@ pub(crate) async fn txn(
         success: all(sent.success, operation)?,
         failure: all(sent.failure, operation)?,
     };
-    let done: TxnDone = write(&app, TXN, &txn, once).await?;
-    let results = done.responses.into_iter();
-    let results = results.map(|done| result(done, &in_flight));
+    let reads = is_read_only(&txn);
+    let done = transact(&app, txn, once).await?;
+    let found = done.results.iter().flat_map(|result| match result {
+        Outcome::Range(range) => &range.kvs[..],
+        _ => &[],
+    });
+    let bytes = found.map(json_bytes).sum();
+    match reads {
+        true => in_flight.answer_more(bytes).await?,
+        // The client must get the result of a write, even if the memory budget is full.
+        false => drop(in_flight.answer_now(bytes)),
+    }
+    let results = done.results.into_iter().map(result);
     Ok(Json(TxnResult {
         succeeded: done.succeeded,
-        revision: revision_in(done.header),
+        revision: number(done.revision),
         results: results.collect(),
     }))
 }
@@ -128,7 +136,7 @@ pub(crate) async fn compact(
         revision,
         physical: false,
     };
-    let _: Done = write(&app, COMPACT, &request, once).await?;
+    write(&app, Change::Compact(request), once).await?;
     let revision = number(revision);
     Ok(Json(Revision { revision }))
 }
@@ -217,21 +225,16 @@ fn operation(operation: TxnOperation) -> Result<RequestOp, Refusal> {
     })
 }
 
-/// Converts the result of one operation. The operation has already been executed, so
-/// the client must get the result. Therefore this function does not fail if the memory
-/// budget is full.
-fn result(OperationDone { outcome }: OperationDone, in_flight: &InFlight) -> TxnOperationResult {
+/// Converts the result of one operation.
+fn result(outcome: Outcome) -> TxnOperationResult {
     match outcome {
-        Some(Outcome::Range(range)) => {
-            let _ = in_flight.answer_now(range.kvs.iter().map(json_bytes).sum());
-            TxnOperationResult {
-                entries: Some(range.kvs.into_iter().map(entry).collect()),
-                more: range.more,
-                ..TxnOperationResult::default()
-            }
-        }
-        Some(Outcome::Delete(delete)) => TxnOperationResult {
-            deleted: Some(number(delete.deleted)),
+        Outcome::Range(range) => TxnOperationResult {
+            entries: Some(range.kvs.into_iter().map(entry).collect()),
+            more: range.more,
+            ..TxnOperationResult::default()
+        },
+        Outcome::Delete { deleted, .. } => TxnOperationResult {
+            deleted: Some(deleted as u64),
             ..TxnOperationResult::default()
         },
         _ => TxnOperationResult::default(),

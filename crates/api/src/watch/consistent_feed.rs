@@ -7,21 +7,17 @@
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::pin::Pin;
 use std::str::FromStr;
 
-use axum::body::Bytes;
 use dui_client::{ChangeKind, Code, ConsistentChange, Revision};
-use dui_etcd::Caller;
-use dui_kv::WatchCreateRequest;
+use dui_kv::{Record, WatchCreateRequest};
 use dui_node::Consumer;
-use futures_util::{Stream, StreamExt};
-use prost::Message;
+use dui_node::service::{Error, Items, Watched};
+use futures_util::StreamExt;
 
 use crate::app::App;
 use crate::consistent::convert::{entry, json_bytes, keys, number};
-use crate::consistent::messages::{KeyValue, Watched};
-use crate::consistent::refusal;
+use crate::consistent::unread;
 use crate::exchange::refusal::Refusal;
 
 /// A position in the history of changes. The client has received all changes before
@@ -61,7 +57,7 @@ impl FromStr for Place {
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum News {
     /// A key has changed.
-    Changed(ChangeKind, KeyValue),
+    Changed(ChangeKind, Record),
     /// The client has all changes up to this revision.
     Progress(Revision),
     /// Changes before this revision are no longer kept.
@@ -77,8 +73,8 @@ pub(super) struct ConsistentFeed {
     /// after that message.
     ready: VecDeque<(News, Place)>,
     /// The responses of the managers. When the managers end the watch, this stream ends or yields
-    /// an item that is `None`.
-    responses: Pin<Box<dyn Stream<Item = Option<Bytes>> + Send>>,
+    /// an error.
+    responses: Items<Watched>,
 }
 
 impl ConsistentFeed {
@@ -98,15 +94,14 @@ impl ConsistentFeed {
             progress_notify: true,
             ..WatchCreateRequest::default()
         };
-        let etcd = app.etcd().for_caller(Caller {
-            consumer,
-            address: None,
-        });
-        let responses = etcd.watch(request).await;
-        let responses = responses.map_err(|status| match status.code() {
-            tonic::Code::Unavailable => unled(),
-            _ => refusal(&status, Code::NoAnswer),
-        })?;
+        let service = app.service().clone().for_client(consumer);
+        let responses = service
+            .watch_stream(request)
+            .await
+            .map_err(|error| match error {
+                Error::Overloaded | Error::Unsupported(_) => unread(error),
+                _ => unled(),
+            })?;
         let mut feed = Self {
             prefix,
             place: place.unwrap_or(Place {
@@ -115,7 +110,7 @@ impl ConsistentFeed {
                 sent: 0,
             }),
             ready: VecDeque::new(),
-            responses: Box::pin(responses.map(Result::ok)),
+            responses,
         };
         // The first response has the revision from which the managers report
         // changes.
@@ -125,7 +120,7 @@ impl ConsistentFeed {
             let detail = format!("{}: watch another node", created.cancel_reason);
             return Err(Refusal::new(Code::Overloaded, detail));
         }
-        let header = created.header.unwrap_or_default();
+        let header = created.header;
         if feed.place.cluster == 0 {
             feed.place.cluster = header.cluster_id;
         }
@@ -167,11 +162,11 @@ impl ConsistentFeed {
     }
 
     async fn response(&mut self) -> Option<Watched> {
-        Watched::decode(self.responses.next().await??).ok()
+        self.responses.next().await?.ok()
     }
 
     fn receive(&mut self, response: Watched) {
-        let header = response.header.unwrap_or_default();
+        let header = response.header;
         if response.compact_revision > 0 {
             let revision = response.compact_revision;
             let compacted = News::Compacted(Revision {
@@ -196,27 +191,27 @@ impl ConsistentFeed {
                 ..self.place
             },
         };
-        let changes = response.events.into_iter().filter_map(|event| {
-            let kind = match event.kind {
-                0 => ChangeKind::Put,
-                _ => ChangeKind::Deleted,
+        let changes = response.events.into_iter().map(|event| {
+            let kind = match event.change.is_deletion() {
+                false => ChangeKind::Put,
+                true => ChangeKind::Deleted,
             };
-            Some((kind, event.kv?))
+            (kind, event.change)
         });
         let mut place = self.place;
         // A response contains all changes of a revision. Skip the first `place.sent`
         // changes, because the client already has them.
         let mut changes = changes.skip(place.sent).peekable();
         while let Some((kind, kv)) = changes.next() {
-            let revision = kv.mod_revision;
+            let revision = kv.mod_revision();
             place = match changes.peek() {
-                Some((_, next)) if next.mod_revision == revision => Place {
+                Some((_, next)) if next.mod_revision() == revision => Place {
                     revision,
                     sent: place.sent + 1,
                     ..place
                 },
                 Some((_, next)) => Place {
-                    revision: next.mod_revision,
+                    revision: next.mod_revision(),
                     sent: 0,
                     ..place
                 },
@@ -249,8 +244,8 @@ impl News {
     }
 }
 
-/// Converts a changed entry from etcd's message type to the type of this API.
-pub(super) fn change(change: ChangeKind, kv: KeyValue) -> ConsistentChange {
+/// Converts a changed entry from the store's type to the type of this API.
+pub(super) fn change(change: ChangeKind, kv: Record) -> ConsistentChange {
     let entry = entry(kv);
     ConsistentChange { change, entry }
 }
@@ -258,10 +253,9 @@ pub(super) fn change(change: ChangeKind, kv: KeyValue) -> ConsistentChange {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use dui_kv::Header;
+    use dui_kv::Event;
 
     use super::*;
-    use crate::consistent::messages::Event;
 
     fn feed(place: &str) -> ConsistentFeed {
         ConsistentFeed {
@@ -275,20 +269,17 @@ mod tests {
     /// A response with one change for each of these revisions.
     fn response(through: i64, revisions: &[i64]) -> Watched {
         let event = |revision: &i64| Event {
-            kind: 0,
-            kv: Some(KeyValue {
+            change: Record::from(dui_kv::KeyValue {
                 mod_revision: *revision,
-                ..KeyValue::default()
+                version: 1,
+                ..Default::default()
             }),
+            before: None,
         };
-        Watched {
-            header: Some(Header {
-                revision: through,
-                ..Header::default()
-            }),
-            events: revisions.iter().map(event).collect(),
-            ..Watched::default()
-        }
+        let mut response = Watched::default();
+        response.header.revision = through;
+        response.events = revisions.iter().map(event).collect();
+        response
     }
 
     /// Reads all messages that are ready. For each message, returns its revision and
@@ -298,7 +289,7 @@ mod tests {
         let mut told = Vec::new();
         while !feed.ready.is_empty() {
             let revision = match feed.next().await.unwrap() {
-                News::Changed(_, kv) => kv.mod_revision,
+                News::Changed(_, kv) => kv.mod_revision(),
                 News::Progress(Revision { revision }) => -(revision as i64),
                 News::Compacted(_) => 0,
             };
@@ -334,11 +325,9 @@ mod tests {
         feed.place.sent = 2;
         feed.receive(response(9, &[]));
         assert_eq!(told(&mut feed).await, [(-9, "10.2".to_owned())]);
-        feed.receive(Watched {
-            canceled: true,
-            compact_revision: 20,
-            ..Watched::default()
-        });
+        let mut compacted = Watched::default();
+        (compacted.canceled, compacted.compact_revision) = (true, 20);
+        feed.receive(compacted);
         assert_eq!(told(&mut feed).await, [(0, "20.0".to_owned())]);
     }
 

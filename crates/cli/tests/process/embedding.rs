@@ -101,10 +101,12 @@ fn embedded_managers_keep_their_leader_until_one_with_an_api_comes() {
     three_vote(&runtime, &nodes[0]);
     let worker = cluster.start("will", &["--role", "worker"]);
     let before = leader(&worker);
-    let refused = stderr(&worker.ask(&["put", "k", "v", "--consistent"]));
-    assert!(refused.contains("no leader"), "{refused}");
+    done(&worker, &["put", "k", "v", "--consistent"]);
     assert_eq!(leader(&worker), before);
     let _ann = cluster.start("ann", &[]);
+    eventually("another manager leads", || {
+        (leader(&worker)["term"] != before["term"]).then_some(())
+    });
     done(&worker, &["put", "k", "v", "--consistent"]);
 }
 

@@ -106,9 +106,9 @@ mod tests {
 
     use super::*;
     use crate::methods::METHODS;
-    use crate::proto::etcdserverpb::watch_request::RequestUnion;
     use crate::proto::etcdserverpb::*;
-    use crate::proto::{v3electionpb, v3lockpb};
+    use crate::proto::v3lockpb;
+    use dui_node::service::{Elected, LeaseList, LeaseState, WatchRequest};
 
     const HEADER: Header = Header {
         cluster_id: 1,
@@ -206,15 +206,9 @@ mod tests {
             filters: vec![1],
             ..WatchCreateRequest::default()
         };
-        let expected = [
-            RequestUnion::CreateRequest(create),
-            RequestUnion::CancelRequest(WatchCancelRequest { watch_id: 3 }),
-            RequestUnion::ProgressRequest(WatchProgressRequest {}),
-        ];
-        let expected = expected.map(|request| {
-            let request_union = Some(request);
-            WatchRequest { request_union }.encode_to_vec()
-        });
+        let create = WatchRequest::from(create).encode_to_vec();
+        let expected = [&create[..], b"\x12\x02\x08\x03", b"\x1a\0"]
+            .map(|bytes| WatchRequest::decode(bytes).unwrap().encode_to_vec());
         assert_eq!(requests("/etcdserverpb.Watch/Watch", json), expected);
     }
 
@@ -301,18 +295,19 @@ mod tests {
             peer_urls: vec!["http://10.0.0.7:7781".into()],
             client_urls: vec!["http://10.0.0.7:7777".into()],
         }];
-        let alarms = vec![AlarmMember {
+        let alarms = [AlarmMember {
             member_id: 5,
             alarm: AlarmType::NoSpace.into(),
         }];
-        let left = LeaseTimeToLiveResponse {
-            header,
-            id: 7,
-            ttl: 9,
-            granted_ttl: 10,
-            keys: vec![b"foo".into()],
+        let alarms = Response {
+            revision: 0,
+            body: dui_kv::Body::Alarms(alarms.into()),
         };
-        let leases = vec![LeaseStatus { id: 7 }];
+        let mut left = LeaseState::default();
+        (left.id, left.ttl, left.granted_ttl) = (7, 9, 10);
+        left.keys.push(b"foo".into());
+        let mut leases = LeaseList::default();
+        leases.leases.push(7.into());
         let status = StatusResponse {
             header,
             version: "3.5.17".into(),
@@ -334,14 +329,8 @@ mod tests {
             remaining_bytes: 1,
             blob: b"foo".into(),
         };
-        let canceled = WatchResponse {
-            header,
-            watch_id: 1,
-            created: true,
-            canceled: true,
-            compact_revision: 2,
-            cancel_reason: "x".into(),
-        };
+        // The service has a test of the same bytes.
+        let canceled = b"\x10\x01\x18\x01\x20\x01\x28\x02\x32\x01x";
         let token = AuthenticateResponse {
             header,
             token: "x".into(),
@@ -350,16 +339,10 @@ mod tests {
             header,
             key: b"foo".into(),
         };
-        let leader = v3electionpb::LeaderKey {
-            name: b"foo".into(),
-            key: b"bar".into(),
-            rev: 1,
-            lease: 2,
-        };
-        let elected = v3electionpb::CampaignResponse {
-            header,
-            leader: Some(leader),
-        };
+        let mut elected = Elected::default();
+        let place = elected.place.get_or_insert_default();
+        (place.name, place.key) = (b"foo".into(), b"bar".into());
+        (place.revision, place.lease) = (1, 2);
         for (method, response, expected) in [
             (
                 "/etcdserverpb.Cluster/MemberList",
@@ -368,8 +351,8 @@ mod tests {
             ),
             (
                 "/etcdserverpb.Maintenance/Alarm",
-                AlarmResponse { header, alarms }.encode_to_vec(),
-                r#"{"alarms":[{"memberID":"5","alarm":"NOSPACE"}]}"#,
+                alarms.encode(&Header::default()),
+                r#"{"header":{},"alarms":[{"memberID":"5","alarm":"NOSPACE"}]}"#,
             ),
             (
                 "/etcdserverpb.Lease/LeaseTimeToLive",
@@ -378,7 +361,7 @@ mod tests {
             ),
             (
                 "/etcdserverpb.Lease/LeaseLeases",
-                LeaseLeasesResponse { header, leases }.encode_to_vec(),
+                leases.encode_to_vec(),
                 r#"{"leases":[{"ID":"7"}]}"#,
             ),
             (
@@ -403,7 +386,7 @@ mod tests {
             ),
             (
                 "/etcdserverpb.Watch/Watch",
-                canceled.encode_to_vec(),
+                canceled.to_vec(),
                 r#"{"watch_id":"1","created":true,"canceled":true,"compact_revision":"2","cancel_reason":"x"}"#,
             ),
             (

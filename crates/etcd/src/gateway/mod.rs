@@ -16,6 +16,7 @@ use std::future::ready;
 
 use bytes::Bytes;
 use dui_kv::{AlarmAction, AlarmRequest};
+use dui_node::service::is_read_only;
 use futures_util::{StreamExt, stream};
 use http::header::{ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, Request, Response, StatusCode};
@@ -26,13 +27,12 @@ use tonic::body::Body;
 
 use self::messages::Types;
 use self::refusal::http_status;
-use crate::calls::Origin;
 use crate::codec::{Requests, Responses, decode};
 use crate::error::Problem;
 use crate::kv;
 use crate::memory::held;
 use crate::methods::{self, Access, Found, Handler, Length};
-use crate::reply::{Claimed, Ready, Reply};
+use crate::reply::{Claimed, Ready};
 use crate::service::Etcd;
 use crate::unary::{BodyError, REQUEST_BYTES_MAX};
 
@@ -123,13 +123,13 @@ impl Etcd {
                 "{error}: a request has at most {JSON_BYTES_MAX} bytes"
             )),
         })?;
-        if wants_leader && !self.has_leader().await {
+        if wants_leader && !self.service().has_leader().await {
             return Err(Problem::NoLeader.status());
         }
         let mut requests = types.requests(&body.to_bytes())?.into_iter();
         if let Handler::Unary(_) | Handler::Long(_) = method.handler {
             let request = requests.next().unwrap_or_default();
-            let reply = Reply::from(self.call(method, request, Origin::Client).await?);
+            let reply = self.call(method, request).await?;
             let reads = method.access == Access::Read;
             let reply = reply
                 .ready(self.budget(), self.consumer(), reads, 0)
@@ -142,7 +142,7 @@ impl Etcd {
             // client disconnects.
             all = Box::pin(all.chain(stream::pending()));
         }
-        let responses = self.open(method, all, Origin::Client, wants_leader).await?;
+        let responses = self.open(method, all, wants_leader).await?;
         Ok(lines(types, responses))
     }
 }
@@ -157,7 +157,7 @@ fn only_reads(path: &str, body: &Bytes) -> Result<bool, Status> {
         }
     };
     match method.path {
-        "/etcdserverpb.KV/Txn" => Ok(kv::is_read_only(&kv::decode_txn(request)?)),
+        "/etcdserverpb.KV/Txn" => Ok(is_read_only(&kv::decode_txn(request)?)),
         "/etcdserverpb.Maintenance/Alarm" => {
             let asked: AlarmRequest = decode(request)?;
             Ok(asked.action() == AlarmAction::Get)

@@ -3,14 +3,11 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use dui_kv::{AlarmRequest, Body, Change};
 use http::{StatusCode, Uri};
-use prost::Message;
 use tokio::time::timeout;
 
-use crate::calls::Origin;
 use crate::maintenance::VERSION;
-use crate::methods;
-use crate::proto::etcdserverpb::AlarmResponse;
 use crate::service::Etcd;
 
 const VERSION_PATH: &str = "/version";
@@ -57,14 +54,12 @@ async fn takes_part(etcd: &Etcd) -> bool {
 /// Returns `true` if the cluster has a leader and has no active alarm. If `allows_alarm` is true,
 /// alarms are ignored.
 async fn is_healthy(etcd: &Etcd, allows_alarm: bool) -> bool {
-    let Ok(alarms) = methods::by_path("/etcdserverpb.Maintenance/Alarm").method() else {
-        return false;
-    };
     // An empty request returns all alarms.
-    let asked = etcd.call(alarms, Bytes::new(), Origin::Client);
+    let asked = etcd
+        .service()
+        .change(Change::Alarm(AlarmRequest::default()));
     let Ok(Ok(response)) = timeout(HEALTH_TIME, asked).await else {
         return false;
     };
-    let response = AlarmResponse::decode(response);
-    response.is_ok_and(|response| allows_alarm || response.alarms.is_empty())
+    allows_alarm || matches!(response.body, Body::Alarms(alarms) if alarms.is_empty())
 }

@@ -26,9 +26,3 @@ pub(crate) struct UnlockRequest {
     #[prost(bytes = "vec", tag = "1")]
     pub(crate) key: Vec<u8>,
 }
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct UnlockResponse {
-    #[prost(message, optional, tag = "1")]
-    pub(crate) header: Option<Header>,
-}

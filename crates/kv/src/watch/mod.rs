@@ -39,7 +39,7 @@ pub struct Watches {
     seen: i64,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Watch {
     request: WatchCreateRequest,
     /// The first revision that the watch has not read.
@@ -132,7 +132,26 @@ impl Watches {
         next.is_some_and(|(changes, _)| changes.is_long())
     }
 
+    /// A copy with only the watch `id`, on which another thread can do a long [`Self::read`].
+    #[must_use]
+    pub fn only(&self, id: u64) -> Self {
+        let watch = self.all.get(&id).map(|watch| (id, watch.clone()));
+        Self {
+            all: watch.into_iter().collect(),
+            index: Index::new(0),
+            ..*self
+        }
+    }
+
     // --- commands ---
+
+    /// Moves the watch `id` to the position that it has reached in a [copy](Self::only).
+    pub fn advance(&mut self, id: u64, copy: &Self) {
+        if let Some((watch, read)) = self.all.get_mut(&id).zip(copy.all.get(&id)) {
+            watch.next = read.next;
+            watch.is_behind = read.next <= self.seen;
+        }
+    }
 
     /// Adds a watch, and returns its id.
     ///

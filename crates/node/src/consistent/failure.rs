@@ -39,7 +39,7 @@ const UNSUPPORTED: &str = "cluster_version: ";
 
 impl Failure {
     /// Whether no leader can handle the request until a manager is upgraded. Trying again does not
-    /// help.
+    /// help. The service reports this as [`Error::Unsupported`](crate::service::Error::Unsupported).
     pub fn is_unsupported(&self) -> bool {
         matches!(self, Self::NoLeader(why) if why.starts_with(UNSUPPORTED))
     }

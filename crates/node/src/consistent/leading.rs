@@ -13,11 +13,11 @@ use dui_raft::group::{Group, GroupError};
 use dui_raft::space::Admission;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::failure::Failure;
 use super::policy::Next;
 use super::replica::{Lead, Replica, entries_of};
 use super::seen::Seen;
 use crate::clock;
+use crate::service::Error;
 
 /// The minimum interval between two checks for expired leases and old history. The interval applies
 /// only to checks that are caused by a change of the entries. It does not delay a check that is due
@@ -106,9 +106,9 @@ pub(super) async fn carry_out(
     change: Change,
 ) -> Result<(), GroupError> {
     match replica.propose(group, change).await {
-        Ok(_) | Err(Failure::Refused(_)) => Ok(()),
+        Ok(_) | Err(Error::Refused(_)) => Ok(()),
         // A manager must be upgraded first. Without the pause, the leader would retry at once.
-        Err(failure) if failure.is_unsupported() => {
+        Err(Error::Unsupported(_)) => {
             sleep(CHECK_EVERY).await;
             Ok(())
         }

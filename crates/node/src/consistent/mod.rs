@@ -1,9 +1,7 @@
-//! Consistent: how programs on any node use the consistent entries.
+//! Consistent: this node's own part in the consistent entries.
 //!
-//! Only the leader writes the entries, and only the leader answers reads that must be up to date.
-//! Every voter has a copy of the entries, so a program can watch for changes on any voter.
-//! [`Consistent::connect`] opens a stream to another node, so that a program can forward a request
-//! to that node.
+//! Only the leader writes the entries, and every voter has a copy. Nothing here forwards a request.
+//! Most programs want the [service](crate::service), which works on any node.
 
 mod failure;
 mod leading;
@@ -28,13 +26,14 @@ use tokio::time::timeout;
 
 use crate::handle::Handle;
 pub use crate::query::CLIENT_URL_QUERY;
+use crate::rpc::Kind;
 pub use crate::streams::Tunnel;
 pub use failure::{Failure, Place};
 pub(crate) use leading::see;
 pub(crate) use news::follow_news;
 pub(crate) use policy::Policy;
-pub(crate) use replica::Replica;
 pub use replica::member_id;
+pub(crate) use replica::{Replica, entries_of};
 pub(crate) use seen::Seen;
 
 /// After a leadership transfer, the longest time to wait for the new leader to be ready.
@@ -42,7 +41,7 @@ const HAND_OVER_MAX: Duration = Duration::from_secs(5);
 
 /// The consistent entries, as programs on this node use them.
 #[derive(Clone, Debug)]
-pub struct Consistent(Handle);
+pub struct Consistent(pub(crate) Handle);
 
 impl Handle {
     /// The consistent entries.
@@ -111,7 +110,9 @@ impl Consistent {
     /// The reason why that node cannot be reached.
     pub async fn connect(&self, to: NodeId) -> Result<Tunnel, String> {
         let rpc = self.0.rpc.as_ref().ok_or("this node only diagnoses")?;
-        rpc.tunnel(to).await.map_err(|unreached| unreached.0)
+        rpc.tunnel(Kind::Tunnel, to)
+            .await
+            .map_err(|unreached| unreached.0)
     }
 
     /// Waits for the next stream that another node opens to this node. Returns `None` if this node
@@ -144,9 +145,7 @@ impl Consistent {
 
     /// Returns the same copy as [`Self::copy`], together with the id of its cluster.
     pub fn copy_with_cluster(&self) -> Option<(ClusterId, Store)> {
-        let group = self.0.managers.group();
-        let group = group.filter(|group| self.replica().has_copy() && !group.abstains())?;
-        Some((group.cluster(), replica::entries_of(&group)))
+        self.0.managers.copy()
     }
 
     /// Returns a receiver that is notified when the result of [`Self::copy`] changes. One
@@ -185,7 +184,7 @@ impl Consistent {
     /// # Errors
     /// [`Failure`].
     pub async fn write(&self, change: Change) -> Result<Response, Failure> {
-        self.replica().write(change).await
+        Ok(self.replica().write(change).await?)
     }
 
     /// Renews a lease. Concurrent calls share one record of the log. If there is no such
@@ -194,7 +193,7 @@ impl Consistent {
     /// # Errors
     /// [`Failure`].
     pub async fn keep_alive(&self, lease: i64) -> Result<LeaseTtl, Failure> {
-        self.replica().keep_alive(lease).await
+        Ok(self.replica().keep_alive(lease).await?)
     }
 
     /// Reads the entries. The result contains all changes that were complete before this call.

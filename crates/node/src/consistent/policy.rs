@@ -126,7 +126,7 @@ mod tests {
         }
         let policy = Policy::new(2 * GIB, false, true);
         let renewals = Renewals::default();
-        let (_waits, _) = renewals.add(7);
+        let (_waits, _) = renewals.add(vec![7]);
         let expire = Change::Expire(LeaseIds { ids: vec![8] });
         let next = policy.next(&store, 30_000, &renewals);
         assert_eq!(next, Next::Propose(expire.clone()));

@@ -9,10 +9,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use dui_kv::LeaseTtl;
 use tokio::sync::oneshot;
 
-use super::failure::Failure;
+use crate::service::Error;
 
-/// The result of one renewal.
-pub(super) type Renewed = Result<LeaseTtl, Failure>;
+/// A command takes no further call when it has this many leases. They need 640 KiB.
+const LEASES_MAX: usize = 65_536;
+
+/// The time to live of each lease of one call.
+pub(super) type Renewed = Result<Vec<i64>, Error>;
 
 /// The renewals that wait for the next command.
 #[derive(Debug, Default)]
@@ -28,17 +31,17 @@ struct Queue {
     is_served: bool,
 }
 
-/// Leases to renew, each with the sender for its result.
+/// The leases of several calls, each call with the sender for its result.
 #[derive(Debug, Default)]
-pub(super) struct Batch(Vec<(i64, oneshot::Sender<Renewed>)>);
+pub(super) struct Batch(Vec<(Vec<i64>, oneshot::Sender<Renewed>)>);
 
 impl Renewals {
-    /// Adds a renewal. Returns `true` if the caller must start the task that writes
+    /// Adds renewals. Returns `true` if the caller must start the task that writes
     /// the [batches](Self::next).
-    pub(super) fn add(&self, lease: i64) -> (oneshot::Receiver<Renewed>, bool) {
+    pub(super) fn add(&self, leases: Vec<i64>) -> (oneshot::Receiver<Renewed>, bool) {
         let (reply, renewed) = oneshot::channel();
         let mut queue = self.lock();
-        queue.waiting.0.push((lease, reply));
+        queue.waiting.0.push((leases, reply));
         let is_first = !std::mem::replace(&mut queue.is_served, true);
         (renewed, is_first)
     }
@@ -47,9 +50,21 @@ impl Renewals {
     /// the renewals can end.
     pub(super) fn next(&self) -> Option<Batch> {
         let mut queue = self.lock();
-        queue.written = queue.waiting.leases();
-        queue.is_served = !queue.written.is_empty();
-        queue.is_served.then(|| std::mem::take(&mut queue.waiting))
+        let mut count = 0;
+        let calls = queue
+            .waiting
+            .0
+            .iter()
+            .take_while(|(leases, _)| {
+                let has_room = count < LEASES_MAX;
+                count += leases.len();
+                has_room
+            })
+            .count();
+        let batch = Batch(queue.waiting.0.drain(..calls).collect());
+        queue.written = batch.leases();
+        queue.is_served = calls > 0;
+        queue.is_served.then_some(batch)
     }
 
     /// Returns `leases` without the leases that clients are renewing now.
@@ -70,14 +85,19 @@ impl Renewals {
 impl Batch {
     /// The ids of the leases to renew. An id appears once for each request to renew that lease.
     pub(super) fn leases(&self) -> Vec<i64> {
-        self.0.iter().map(|(lease, _)| *lease).collect()
+        self.0
+            .iter()
+            .flat_map(|(leases, _)| leases)
+            .copied()
+            .collect()
     }
 
     /// Sends each result to the caller that requested the renewal.
-    pub(super) fn answer(self, renewed: Result<Vec<LeaseTtl>, Failure>) {
-        for (place, (id, reply)) in self.0.into_iter().enumerate() {
+    pub(super) fn answer(self, renewed: Result<Vec<LeaseTtl>, Error>) {
+        let mut ttls = renewed.iter().flatten().map(|lease| lease.ttl);
+        for (leases, reply) in self.0 {
             let renewed = match &renewed {
-                Ok(all) => Ok(all.get(place).copied().unwrap_or(LeaseTtl { id, ttl: 0 })),
+                Ok(_) => Ok(leases.iter().map(|_| ttls.next().unwrap_or(0)).collect()),
                 Err(failure) => Err(failure.clone()),
             };
             // Ignore a send error. It only means that the caller has stopped waiting.

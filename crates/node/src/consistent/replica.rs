@@ -25,6 +25,7 @@ use super::renewals::Renewals;
 use super::seen::Seen;
 use super::time::AgreedTime;
 use crate::clock;
+use crate::service::Error;
 
 /// The limit for the total size of uncommitted changes, in KiB. Each change counts as at
 /// least 1 KiB, so this also limits their number. Further changes wait.
@@ -134,18 +135,18 @@ impl Replica {
     // --- getters ---
 
     /// The header for responses; `None` if there is no cluster yet.
-    pub(super) fn header(&self) -> Option<Header> {
+    pub(crate) fn header(&self) -> Option<Header> {
         self.known.borrow().header
     }
 
     /// Whether this manager is a voter. A voter receives all log records, so it has a copy of the
     /// entries.
-    pub(super) fn has_copy(&self) -> bool {
+    pub(crate) fn has_copy(&self) -> bool {
         self.known.borrow().seen.votes
     }
 
     /// Returns a receiver that is notified when this node's copy of the entries might have changed.
-    pub(super) fn changes(&self) -> watch::Receiver<()> {
+    pub(crate) fn changes(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
     }
 
@@ -155,7 +156,7 @@ impl Replica {
     }
 
     /// Returns where the leader is, or `None` if no leader can handle requests now.
-    pub(super) fn place(&self) -> Option<Place> {
+    pub(crate) fn place(&self) -> Option<Place> {
         self.known.borrow().place(self.me)
     }
 
@@ -169,7 +170,7 @@ impl Replica {
     }
 
     /// Waits until the node `wanted` leads. If `wanted` is `None`, waits for any leader.
-    pub(super) async fn leader(&self, wanted: Option<NodeId>) -> Place {
+    pub(crate) async fn leader(&self, wanted: Option<NodeId>) -> Place {
         let mut updates = self.known.subscribe();
         loop {
             let place = {
@@ -186,7 +187,7 @@ impl Replica {
     }
 
     /// Waits until this node knows a leader that differs from `last`.
-    pub(super) async fn other_leader(&self, last: Option<Place>) {
+    pub(crate) async fn other_leader(&self, last: Option<Place>) {
         let mut updates = self.known.subscribe();
         let is_other = |known: &Known| known.place(self.me).is_some_and(|it| Some(it) != last);
         // The channel cannot be closed here, because the replica owns its sender.
@@ -324,7 +325,7 @@ impl Replica {
     // --- commands that only a leader carries out ---
 
     /// Writes a change, and waits until this manager has applied it.
-    pub(super) async fn write(&self, change: Change) -> Result<Response, Failure> {
+    pub(crate) async fn write(&self, change: Change) -> Result<Response, Error> {
         change.check()?;
         let group = self.led_group()?;
         let kib = change.encoded_len() / 1_024 + 1;
@@ -344,7 +345,7 @@ impl Replica {
 
     /// The same as [`Self::write`], but ignores the limit for uncommitted changes. The
     /// leader uses this for its own changes.
-    pub(super) async fn propose(&self, group: &Group, change: Change) -> Result<Response, Failure> {
+    pub(super) async fn propose(&self, group: &Group, change: Change) -> Result<Response, Error> {
         let command = dui_kv::Command {
             now_ms: self.now_ms(),
             change: Some(change),
@@ -370,15 +371,27 @@ impl Replica {
     }
 
     /// Renews a lease.
-    pub(super) async fn keep_alive(self: &Arc<Self>, lease: i64) -> Result<LeaseTtl, Failure> {
+    pub(super) async fn keep_alive(self: &Arc<Self>, id: i64) -> Result<LeaseTtl, Error> {
+        let ttl = self.keep_all_alive(vec![id]).await?.pop().unwrap_or(0);
+        Ok(LeaseTtl { id, ttl })
+    }
+
+    /// Renews leases, and returns the time to live of each.
+    pub(crate) async fn keep_all_alive(
+        self: &Arc<Self>,
+        leases: Vec<i64>,
+    ) -> Result<Vec<i64>, Error> {
+        if leases.is_empty() {
+            return Ok(leases);
+        }
         self.led_group()?;
-        let (renewed, is_first) = self.renewals.add(lease);
+        let (renewed, is_first) = self.renewals.add(leases);
         if is_first {
             self.runtime.spawn(self.clone().renew());
         }
         // The task that writes the renewals always sends a result. So the channel closes only if
         // the node stops.
-        renewed.await.unwrap_or(Err(Failure::NotLeader))
+        renewed.await.unwrap_or(Err(Error::NotLeader))
     }
 
     /// Writes batches of renewals to the log, until no more renewals wait.
@@ -395,7 +408,7 @@ impl Replica {
             // expire while large changes are being written.
             let written = match self.led_group() {
                 Ok(group) => self.propose(&group, renew).await,
-                Err(failure) => Err(failure),
+                Err(failure) => Err(failure.into()),
             };
             batch.answer(written.map(|response| match response.body {
                 Body::Leases(leases) => leases,
@@ -434,7 +447,7 @@ impl KvObserver for Replica {
 }
 
 /// The entries of a group, with all changes that this manager has applied.
-pub(super) fn entries_of(group: &Group) -> Store {
+pub(crate) fn entries_of(group: &Group) -> Store {
     group.agreed().borrow().state.kv().clone()
 }
 

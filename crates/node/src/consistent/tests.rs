@@ -12,6 +12,7 @@ use dui_raft::past::Past;
 
 use super::*;
 use crate::managers::pair::Pair;
+use crate::service::Error;
 use crate::{Node, Options, Port};
 
 const CLUSTER: ClusterId = ClusterId(7 << 64);
@@ -234,10 +235,10 @@ async fn a_request_that_no_client_may_make_writes_nothing() {
     let (replica, group) = leader().await;
     let empty = Change::Delete(DeleteRangeRequest::default());
     let refused = replica.write(empty).await;
-    assert_eq!(refused, Err(Failure::Refused(dui_kv::Error::EmptyKey)));
+    assert_eq!(refused, Err(Error::Refused(dui_kv::Error::EmptyKey)));
     replica.stop();
     let ended = replica.write(put("a", 0)).await;
-    assert_eq!(ended, Err(Failure::NotLeader));
+    assert_eq!(ended, Err(Error::NotLeader));
     group.stop().await;
 }
 
@@ -251,7 +252,7 @@ async fn a_leader_without_a_majority_takes_no_changes() {
     };
     see(&replica, doubted, Some(group.clone()));
     let refused = replica.write(put("a", 0)).await;
-    assert!(matches!(refused, Err(Failure::NoLeader(_))), "{refused:?}");
+    assert!(matches!(refused, Err(Error::NoLeader(_))), "{refused:?}");
     see(&replica, led_by(ANN, term), Some(group.clone()));
     replica.write(put("a", 0)).await.unwrap();
     replica.stop();
@@ -273,7 +274,7 @@ async fn a_node_follows_the_leader_and_reports_no_earlier_term() {
     assert_eq!(replica.header(), None);
     see(&replica, led_by(BO, 5), None);
     assert_eq!(replica.leader(None).await, Place::There(BO));
-    assert_eq!(replica.write(put("a", 0)).await, Err(Failure::NotLeader));
+    assert_eq!(replica.write(put("a", 0)).await, Err(Error::NotLeader));
     see(&replica, led_by(BO, 4), None);
     let header = Header {
         cluster_id: 7,

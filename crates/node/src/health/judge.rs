@@ -39,7 +39,7 @@ pub(super) fn judge(facts: &Facts, past: &Past) -> Vec<Condition> {
         found.extend(replica(own));
     }
     if facts.cluster.lacks_api {
-        let cause = "the leader is embedded in a program that answers no forwarded requests";
+        let cause = "the leader is embedded in a program without the API, so backups and requests through older nodes fail";
         found.push(Kind::LeaderWithoutApi.of(Info, cause));
     }
     found.extend(shared(&facts.shared));

@@ -27,6 +27,23 @@ pub enum Consumer {
 }
 
 impl Consumer {
+    /// The text by which one node names this client to another.
+    pub fn to_label(&self) -> String {
+        match self {
+            Self::Named(name) => format!("name={name}"),
+            Self::Host(host) => format!("host={host}"),
+        }
+    }
+
+    /// Reads the result of [`Self::to_label`].
+    pub fn from_label(label: &str) -> Option<Self> {
+        match label.split_once('=')? {
+            ("name", name) => Some(Self::Named(name.into())),
+            ("host", host) => host.parse().ok().map(Self::Host),
+            _ => None,
+        }
+    }
+
     /// The host with this address.
     pub fn at(ip: IpAddr) -> Self {
         Self::Host(match ip.to_canonical() {

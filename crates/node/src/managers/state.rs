@@ -121,6 +121,14 @@ pub(crate) struct ManagersState {
 }
 
 impl ManagersState {
+    /// This voter's copy of the consistent entries, and the id of its cluster.
+    pub(crate) fn copy(&self) -> Option<(ClusterId, dui_kv::Store)> {
+        let group = self
+            .group()
+            .filter(|group| self.replica.has_copy() && !group.abstains())?;
+        Some((group.cluster(), consistent::entries_of(&group)))
+    }
+
     pub(crate) fn new(replica: Replica) -> (Arc<Self>, mpsc::Receiver<Message>) {
         let (messages, received) = mpsc::channel(INPUTS_MAX);
         let managers = Self {

@@ -93,9 +93,9 @@ impl RpcClient {
 
     /// Opens a tunnel to another node. If no program on that node accepts tunnels, that node closes
     /// the tunnel.
-    pub(crate) async fn tunnel(&self, to: NodeId) -> Result<Tunnel, Unreached> {
+    pub(crate) async fn tunnel(&self, kind: Kind, to: NodeId) -> Result<Tunnel, Unreached> {
         let shared = self.0.clone();
-        let hello = hello(Kind::Tunnel, &shared.cluster, shared.me, to);
+        let hello = hello(kind, &shared.cluster, shared.me, to);
         let ends = shared.ends(to).await?;
         let (socket, sealing) = shared.open(to, ends).await?;
         let key = sealing.key();

@@ -58,11 +58,13 @@ const MARK: u8 = 0;
 
 /// The purpose of a connection. A node closes any connection of an unknown kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+pub(crate) enum Kind {
     /// The connection carries requests and responses.
     Rpc = 1,
     /// The connection carries a stream of bytes between two programs.
     Tunnel = 2,
+    /// The connection is a tunnel that carries the forwarded requests of clients.
+    Link = 3,
 }
 
 /// The contents of the first frame of a connection.
@@ -93,7 +95,7 @@ fn caller(frame: &[u8], cluster: &ClusterName, me: NodeId) -> Option<(Kind, Node
     let [MARK, kind, body @ ..] = frame else {
         return None;
     };
-    let mut kinds = [Kind::Rpc, Kind::Tunnel].into_iter();
+    let mut kinds = [Kind::Rpc, Kind::Tunnel, Kind::Link].into_iter();
     let kind = kinds.find(|known| *known as u8 == *kind)?;
     let hello = Hello::decode(body).ok()?;
     let meant = hello.cluster == cluster.as_str() && NodeId::from_slice(&hello.to) == Some(me);
@@ -134,7 +136,7 @@ mod tests {
     fn only_the_node_that_is_named_accepts_a_caller() {
         let green: ClusterName = "green".parse().unwrap();
         let blue: ClusterName = "blue".parse().unwrap();
-        for kind in [Kind::Rpc, Kind::Tunnel] {
+        for kind in [Kind::Rpc, Kind::Tunnel, Kind::Link] {
             let mut frame = hello(kind, &green, ANN, BO);
             assert!(is_hello(&frame));
             assert_eq!(caller(&frame, &green, BO), Some((kind, ANN)));
@@ -143,7 +145,7 @@ mod tests {
             assert_eq!(caller(&frame[..9], &green, BO), None);
             // A later version of dui might have more kinds of connections. A frame with an unknown
             // kind must be refused.
-            frame[1] = 3;
+            frame[1] = 99;
             assert_eq!(caller(&frame, &green, BO), None);
         }
     }

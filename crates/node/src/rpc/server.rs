@@ -39,6 +39,7 @@ pub(crate) struct RpcServer {
     /// RPC connections.
     service: OnceLock<Arc<dyn Service>>,
     tunnels: Arc<Tunnels>,
+    links: Arc<Tunnels>,
     /// The memory budget for requests and their responses.
     budget: Budget,
 }
@@ -50,6 +51,7 @@ impl RpcServer {
             me,
             service: OnceLock::new(),
             tunnels: Arc::default(),
+            links: Arc::default(),
             budget,
         }
     }
@@ -57,6 +59,11 @@ impl RpcServer {
     /// The tunnels that other nodes have opened to this node.
     pub(crate) fn tunnels(&self) -> Arc<Tunnels> {
         self.tunnels.clone()
+    }
+
+    /// The links on which other nodes forward requests to this node.
+    pub(crate) fn links(&self) -> Arc<Tunnels> {
+        self.links.clone()
     }
 
     /// Sets the service, so that requests are answered from now on.
@@ -69,6 +76,7 @@ impl RpcServer {
     pub(crate) async fn serve(&self, socket: TcpStream, sealing: Sealing, hello: &[u8]) {
         match caller(hello, &self.cluster, self.me) {
             Some((Kind::Rpc, from)) => self.answer(from, socket, sealing).await,
+            Some((Kind::Link, from)) => self.links.carry(Tunnel::new(from, socket, sealing)).await,
             Some((Kind::Tunnel, from)) => {
                 let tunnel = Tunnel::new(from, socket, sealing);
                 self.tunnels.carry(tunnel).await;

@@ -14,6 +14,7 @@ mod lies;
 mod queries;
 mod recovery;
 mod rotation;
+mod service;
 mod shared;
 mod stuck;
 mod town;

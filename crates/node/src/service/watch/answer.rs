@@ -1,10 +1,10 @@
 //! Answer: the responses that a client receives on the stream of its watches.
 
-use bytes::Bytes;
 use dui_kv::{Events, Header};
 use prost::Message;
+use prost::bytes::Bytes;
 
-use crate::proto::etcdserverpb::WatchResponse;
+use super::messages::WatchResponse;
 
 /// The watch id in a response that does not refer to one specific watch.
 const NO_WATCH: i64 = -1;

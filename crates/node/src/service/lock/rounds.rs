@@ -9,19 +9,13 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
-use dui_kv::Error;
 use prost::Message;
-use tonic::Status;
 
 use super::queue::{Place, Turn};
-use crate::codec::decode;
-use crate::error::refused;
-use crate::service::Etcd;
-
-/// A client calls the gRPC method at this path to wait for a lock, or to wait until it wins an
-/// election. Etcd does not have this method.
-pub const WAIT: &str = "/dui.Lock/Wait";
+use crate::service::access::Service;
+use crate::service::error::Error;
+use crate::service::forward::method::Method;
+use crate::service::route::{Call, Effect, Needs, Plan};
 
 /// A client's request to wait for a lock or an election.
 #[derive(Clone, PartialEq, Message)]
@@ -62,25 +56,44 @@ pub struct Standing {
     pub first: Vec<u8>,
 }
 
-/// Adds the client to the queue if it is not there yet. Then waits until the client holds
-/// the lock, but at most for `wait_ms`.
-pub(crate) async fn wait(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
-    let wanted: Wanted = decode(request)?;
-    let place = Place::keep(etcd, wanted.name, wanted.lease, &wanted.value).await?;
-    let slots = wanted.slots.max(1) as usize;
-    let time = Duration::from_millis(wanted.wait_ms);
-    let order = etcd.orders().share(&place.name);
-    let (turn, _) = place.wait(etcd, slots, time).await?;
-    let first = match turn {
-        Turn::Lost => return Err(refused(Error::LeaseNotFound)),
-        Turn::First => None,
-        Turn::Behind(_) => order.read(etcd.consistent(), |order, _| order.all().next().cloned())?,
-    };
-    let standing = Standing {
-        key: place.key.clone(),
-        revision: place.revision,
-        is_held: turn == Turn::First,
-        first: first.map_or_else(Vec::new, |first| first.fields().value.into()),
-    };
-    Ok(standing.encode_to_vec().into())
+impl Service {
+    /// Adds the client to the queue if it is not there yet. Then waits until the client holds
+    /// the lock, but at most for `wait_ms`.
+    pub async fn wait(&self, wanted: Wanted) -> Result<Standing, Error> {
+        self.call(wanted).await
+    }
+}
+
+// A repeated request finds the key of the first one, and adds no second key.
+impl Call for Wanted {
+    type Output = Standing;
+
+    fn plan(&self) -> Plan {
+        Plan(Method::Wait, Needs::Leader, Effect::Idempotent)
+    }
+
+    fn encoded(&self) -> Vec<u8> {
+        self.encode_to_vec()
+    }
+
+    async fn run(self, service: &Service) -> Result<Standing, Error> {
+        let place = Place::keep(service, self.name, self.lease, &self.value).await?;
+        let slots = self.slots.max(1) as usize;
+        let time = Duration::from_millis(self.wait_ms);
+        let order = service.state().orders.share(&place.name);
+        let (turn, _) = place.wait(service, slots, time).await?;
+        let first = match turn {
+            Turn::Lost => return Err(dui_kv::Error::LeaseNotFound.into()),
+            Turn::First => None,
+            Turn::Behind(_) => order.read(&service.node().managers, |order, _| {
+                order.all().next().cloned()
+            })?,
+        };
+        Ok(Standing {
+            key: place.key.clone(),
+            revision: place.revision,
+            is_held: turn == Turn::First,
+            first: first.map_or_else(Vec::new, |first| first.fields().value.into()),
+        })
+    }
 }

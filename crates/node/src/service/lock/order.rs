@@ -11,11 +11,10 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use dui_kv::{Keys, RangeRequest, Record, Store};
-use dui_node::consensus::ids::ClusterId;
-use dui_node::consistent::Consistent;
-use tonic::Status;
+use dui_managers::ids::ClusterId;
 
-use crate::error::Problem;
+use crate::managers::ManagersState;
+use crate::service::error::Error;
 
 /// A request that reads the keys of all clients in one queue.
 pub(crate) fn places(name: &[u8]) -> RangeRequest {
@@ -42,8 +41,13 @@ impl Order {
     pub(crate) fn of(store: &Store, name: &[u8]) -> Self {
         let range = places(name);
         let found = store.newest(Keys::new(&range.key, &range.range_end));
+        Self::sorted(found, store.revision())
+    }
+
+    /// Sorts the keys that a queue has at `revision`.
+    pub(super) fn sorted<'a>(found: impl Iterator<Item = &'a Record>, revision: i64) -> Self {
         Self {
-            revision: store.revision(),
+            revision,
             places: found.map(|place| (rank(place), place.clone())).collect(),
         }
     }
@@ -142,15 +146,15 @@ impl SharedOrder<'_> {
     /// order and that copy.
     pub(crate) fn read<T>(
         &self,
-        entries: &Consistent,
+        managers: &ManagersState,
         read: impl FnOnce(&Order, &Store) -> T,
-    ) -> Result<T, Status> {
+    ) -> Result<T, Error> {
         let mut orders = self.orders.lock();
         // Clone the store while the mutex is held. Otherwise another request could update the
         // shared order, and the order would be newer than this clone.
         let (used, (cluster, store)) = (orders.get_mut(self.name))
-            .zip(entries.copy_with_cluster())
-            .ok_or_else(|| Problem::NotLeader.status())?;
+            .zip(managers.copy())
+            .ok_or(Error::NotLeader)?;
         used.update(cluster, &store, self.name);
         Ok(read(&used.order, &store))
     }

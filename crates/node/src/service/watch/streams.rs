@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 use std::sync::Arc;
 
-use dui_kv::{Keys, Store, WatchCreateRequest, Watches};
-use dui_node::{Consumer, Shares};
+use dui_kv::{Error, Events, Keys, Store, WatchCreateRequest, Watches};
 use tokio::sync::Notify;
 
 use super::answer::Answer;
-use crate::proto::etcdserverpb::watch_request::RequestUnion;
+use super::messages::RequestUnion;
+use crate::limits::shares::{Consumer, Shares};
 
 /// The error messages with which etcd refuses a new watch.
 const IS_DUPLICATE: &str = "mvcc: duplicate watch ID provided on the WatchStream";
@@ -247,12 +247,29 @@ impl Streams {
     /// that case, the stream is woken when there are new events. An empty list means that there is
     /// more to read. The caller should then let other streams run before it calls again.
     pub(super) fn next(&mut self, stream: u64) -> Option<Vec<Answer>> {
+        self.next_by(stream, Watches::read)
+    }
+
+    /// If [`Self::next`] would take long, returns what another thread needs for that read.
+    pub(super) fn long(&self, stream: u64) -> Option<(Watches, u64, Store)> {
+        let client = self.all.get(&stream)?;
+        let id = client.watches.get(client.behind.front()?)?.id;
+        (self.watches.is_long(id, &self.store))
+            .then(|| (self.watches.only(id), id, self.store.clone()))
+    }
+
+    /// The same as [`Self::next`], with `read` in place of [`Watches::read`].
+    pub(super) fn next_by(
+        &mut self,
+        stream: u64,
+        read: impl FnOnce(&mut Watches, u64, &Store) -> Result<Option<Events>, Error>,
+    ) -> Option<Vec<Answer>> {
         let client = self.all.get_mut(&stream)?;
         let Some(id) = client.behind.pop_front() else {
             return self.progress(stream);
         };
         let watch = client.watches.get_mut(&id)?;
-        match self.watches.read(watch.id, &self.store) {
+        match read(&mut self.watches, watch.id, &self.store) {
             Ok(events) => {
                 watch.is_quiet &= events.is_none();
                 if self.watches.is_behind(watch.id) {
@@ -328,7 +345,7 @@ mod tests {
     use futures_util::FutureExt;
 
     use super::*;
-    use crate::proto::etcdserverpb::{WatchCancelRequest, WatchProgressRequest};
+    use crate::service::watch::messages::{WatchCancelRequest, WatchProgressRequest};
 
     const CLIENT: u64 = 1;
     const PROGRESS: RequestUnion = RequestUnion::ProgressRequest(WatchProgressRequest {});

@@ -13,7 +13,6 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use bytes::Bytes;
 use dui_kv::{
     Body, Change, Compare, CompareResult, CompareTarget, DeleteRangeRequest, FilterType, Keys,
     LeaseGrantRequest, LeaseRevokeRequest, Operand, Operation, PutRequest, RangeRequest, Record,
@@ -21,16 +20,11 @@ use dui_kv::{
 };
 use prost::Message;
 use tokio::time::{Instant, timeout};
-use tonic::Status;
 
 use super::order::{Order, places};
-use crate::error::{Problem, status};
-use crate::leaderless::lost;
-use crate::lease::new_id;
-use crate::service::{Etcd, TIME_MAX};
-
-const TXN: &str = "/etcdserverpb.KV/Txn";
-const REVOKE: &str = "/etcdserverpb.Lease/LeaseRevoke";
+use crate::service::access::Service;
+use crate::service::error::Error;
+use crate::service::leases::new_id;
 
 /// If a client has no lease, the node creates a lease with this time to live, in seconds. Etcd uses
 /// the same value.
@@ -43,16 +37,22 @@ const RENEW_EVERY: Duration = Duration::from_secs(20);
 /// client watches the whole queue instead.
 const WATCHED_MAX: usize = 8;
 
-/// A client's entry in the queue of a lock or an election.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+/// A client's entry in the queue of a lock or an election: etcd's `LeaderKey`.
+#[derive(Clone, PartialEq, Eq, Message)]
+#[non_exhaustive]
+pub struct Place {
     /// The name of the lock or election.
-    pub(crate) name: Vec<u8>,
+    #[prost(bytes = "vec", tag = "1")]
+    pub name: Vec<u8>,
     /// The client's key. It exists as long as the client is in the queue.
-    pub(crate) key: Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub key: Vec<u8>,
     /// The revision at which the key was created. 0 if the key does not exist yet.
-    pub(crate) revision: i64,
-    pub(crate) lease: i64,
+    #[prost(int64, tag = "3")]
+    pub revision: i64,
+    /// The client's lease.
+    #[prost(int64, tag = "4")]
+    pub lease: i64,
 }
 
 /// Whether it is the client's turn.
@@ -68,6 +68,27 @@ pub(super) enum Turn {
     Behind(Vec<Record>),
 }
 
+impl Service {
+    /// Changes the value of a client's key, and returns the revision of the write.
+    pub async fn proclaim(&self, place: &Place, value: &[u8]) -> Result<i64, Error> {
+        self.fenced(place, place.put(value)).await
+    }
+
+    /// Removes a client from its queue, if it is still there. Returns the revision afterwards.
+    pub async fn resign(&self, place: &Place) -> Result<i64, Error> {
+        Ok(self.txn(place.while_held(place.deletion())).await?.revision)
+    }
+
+    /// Runs `operation` only if the client is still in its queue.
+    pub(super) async fn fenced(&self, place: &Place, operation: Operation) -> Result<i64, Error> {
+        let outcome = self.txn(place.while_held(operation)).await?;
+        outcome
+            .succeeded
+            .then_some(outcome.revision)
+            .ok_or(Error::LockLost)
+    }
+}
+
 impl Place {
     /// If the queue has no key for `lease` yet, adds the client to the end of the queue. Then waits
     /// until the client is at the front of the queue. Returns the client's `Place`, and the
@@ -80,24 +101,24 @@ impl Place {
     /// If `lease` is 0, this function creates a lease for the client. In this case an error also
     /// deletes the key, because a retry creates a new lease and a new key.
     pub(crate) async fn reach(
-        etcd: &Etcd,
+        service: &Service,
         name: Vec<u8>,
         lease: i64,
         value: &[u8],
-    ) -> Result<(Self, Option<i64>), Status> {
+    ) -> Result<(Self, Option<i64>), Error> {
         if lease != 0 {
-            let (place, taken) = Self::take(etcd, name, lease, value).await?;
-            let mut leaving = Leaving::new(etcd, TXN, place.withdrawal(taken));
-            let first = place.first(etcd).await;
+            let (place, taken) = Self::take(service, name, lease, value).await?;
+            let mut leaving = Leaving::new(service, Change::Txn(place.withdrawal(taken)));
+            let first = place.first(service).await;
             leaving.stay();
             return Ok((place, first?));
         }
         let id = new_id()?;
-        let mut leaving = Leaving::new(etcd, REVOKE, LeaseRevokeRequest { id });
+        let mut leaving = Leaving::new(service, Change::Revoke(LeaseRevokeRequest { id }));
         let grant = LeaseGrantRequest { id, ttl: TTL_S };
-        etcd.write(Change::Grant(grant)).await?;
-        let (place, _) = Self::take(etcd, name, id, value).await?;
-        let first = renewed(etcd, id, place.first(etcd)).await?;
+        service.write_here(Change::Grant(grant)).await?;
+        let (place, _) = Self::take(service, name, id, value).await?;
+        let first = renewed(service, id, place.first(service)).await?;
         if first.is_some() {
             leaving.stay();
         }
@@ -110,32 +131,32 @@ impl Place {
     /// An existing entry keeps its value, because this request might be a delayed duplicate. The
     /// client might have announced a newer value in the meantime.
     pub(super) async fn keep(
-        etcd: &Etcd,
+        service: &Service,
         name: Vec<u8>,
         lease: i64,
         value: &[u8],
-    ) -> Result<Self, Status> {
+    ) -> Result<Self, Error> {
         let place = Self::new(name, lease);
-        let store = etcd.consistent().read().await.map_err(status)?;
+        let store = service.consistent.read().await?;
         let held = place.held(&store).map(created);
         drop(store);
         if let Some(revision) = held {
             return Ok(Self { revision, ..place });
         }
-        let (place, _) = Self::take(etcd, place.name, lease, value).await?;
+        let (place, _) = Self::take(service, place.name, lease, value).await?;
         Ok(place)
     }
 
     /// Writes the client's key, which adds the client to the queue if it is not there yet.
     /// Returns the `Place` and the revision of this write.
     async fn take(
-        etcd: &Etcd,
+        service: &Service,
         name: Vec<u8>,
         lease: i64,
         value: &[u8],
-    ) -> Result<(Self, i64), Status> {
+    ) -> Result<(Self, i64), Error> {
         let mut place = Self::new(name, lease);
-        let taken = etcd.write(Change::Txn(place.taking(value))).await?;
+        let taken = service.write_here(Change::Txn(place.taking(value))).await?;
         let revision = taken.revision;
         place.revision = match held_already(taken) {
             Some(held) => held.fields().create_revision,
@@ -144,30 +165,8 @@ impl Place {
         Ok((place, revision))
     }
 
-    /// Changes the value of the client's key. Returns the revision of this change, or
-    /// `None` if the client is no longer in the queue.
-    pub(crate) async fn announce(&self, etcd: &Etcd, value: &[u8]) -> Result<Option<i64>, Status> {
-        let announcement = Change::Txn(self.while_held(self.put(value)));
-        let response = etcd.write(announcement).await?;
-        let is_held = matches!(
-            response.body,
-            Body::Txn {
-                succeeded: true,
-                ..
-            }
-        );
-        Ok(is_held.then_some(response.revision))
-    }
-
-    /// Removes the client from the queue, if it is still there. Returns the revision of the
-    /// store after this request.
-    pub(crate) async fn leave(&self, etcd: &Etcd) -> Result<i64, Status> {
-        let deletion = Change::Txn(self.while_held(self.deletion()));
-        Ok(etcd.write(deletion).await?.revision)
-    }
-
-    async fn first(&self, etcd: &Etcd) -> Result<Option<i64>, Status> {
-        let (turn, revision) = self.wait(etcd, 1, Duration::MAX).await?;
+    async fn first(&self, service: &Service) -> Result<Option<i64>, Error> {
+        let (turn, revision) = self.wait(service, 1, Duration::MAX).await?;
         Ok((turn == Turn::First).then_some(revision))
     }
 
@@ -176,17 +175,17 @@ impl Place {
     /// timeout `time` expires first, the state is [`Turn::Behind`].
     pub(super) async fn wait(
         &self,
-        etcd: &Etcd,
+        service: &Service,
         slots: usize,
         time: Duration,
-    ) -> Result<(Turn, i64), Status> {
+    ) -> Result<(Turn, i64), Error> {
         let began = Instant::now();
-        let order = etcd.orders().share(&self.name);
+        let order = service.state().orders.share(&self.name);
         loop {
             // Another node may have become the leader, so this node's copy of the store can be
             // stale. `read()` makes sure that the copy is up to date.
-            etcd.consistent().read().await.map_err(status)?;
-            let (turn, revision) = order.read(etcd.consistent(), |order, store| {
+            service.consistent.read().await?;
+            let (turn, revision) = order.read(&service.node().managers, |order, store| {
                 (self.turn(order, store, slots), store.revision())
             })?;
             let Turn::Behind(others) = &turn else {
@@ -203,7 +202,7 @@ impl Place {
                 _ => vec![places(&self.name)],
             };
             let left = time.saturating_sub(began.elapsed());
-            let deleted = until_changed(etcd, awaited, Some(FilterType::NoPut.into()), revision);
+            let deleted = until_changed(service, awaited, Some(FilterType::NoPut.into()), revision);
             match timeout(left, deleted).await {
                 Ok(deleted) => deleted?,
                 Err(_) => return Ok((turn, revision)),
@@ -277,44 +276,55 @@ impl Place {
     /// that [`Self::take`] returned.
     fn withdrawal(&self, taken: i64) -> TxnRequest {
         let (target, operand) = (CompareTarget::Mod, Operand::ModRevision(taken));
-        self.only_if(target, operand, self.deletion())
+        only_if(self.equals(target, operand), self.deletion())
     }
 
     /// Creates a transaction that runs the operation `then` only if the client's key still
     /// has the creation revision `self.revision`.
     fn while_held(&self, then: Operation) -> TxnRequest {
-        let operand = Operand::CreateRevision(self.revision);
-        self.only_if(CompareTarget::Create, operand, then)
+        only_if(self.condition(), then)
     }
 
-    fn only_if(&self, target: CompareTarget, operand: Operand, then: Operation) -> TxnRequest {
-        let condition = Compare {
+    pub(super) fn condition(&self) -> Compare {
+        self.equals(
+            CompareTarget::Create,
+            Operand::CreateRevision(self.revision),
+        )
+    }
+
+    fn equals(&self, target: CompareTarget, operand: Operand) -> Compare {
+        Compare {
             result: CompareResult::Equal.into(),
             target: target.into(),
             key: self.key.clone(),
             operand: Some(operand),
             ..Compare::default()
-        };
-        TxnRequest {
-            compare: vec![condition],
-            success: vec![operation(then)],
-            failure: Vec::new(),
         }
+    }
+}
+
+fn only_if(condition: Compare, then: Operation) -> TxnRequest {
+    TxnRequest {
+        compare: vec![condition],
+        success: vec![operation(then)],
+        failure: Vec::new(),
     }
 }
 
 /// A guard that removes a client from the queue when the guard is dropped. The guard is
 /// dropped when the client disconnects. A disconnected client must not get the lock.
 struct Leaving<'a> {
-    etcd: &'a Etcd,
-    /// The gRPC method and the request that remove the client from the queue.
-    by: Option<(&'static str, Bytes)>,
+    service: &'a Service,
+    /// The change that removes the client from the queue.
+    by: Option<Change>,
 }
 
 impl<'a> Leaving<'a> {
-    fn new(etcd: &'a Etcd, method: &'static str, request: impl Message) -> Self {
-        let by = Some((method, request.encode_to_vec().into()));
-        Self { etcd, by }
+    fn new(service: &'a Service, by: Change) -> Self {
+        Self {
+            service,
+            by: Some(by),
+        }
     }
 
     /// Disarms the guard, so that the client stays in the queue.
@@ -325,21 +335,20 @@ impl<'a> Leaving<'a> {
 
 impl Drop for Leaving<'_> {
     fn drop(&mut self) {
-        if let Some((method, request)) = self.by.take() {
-            let etcd = self.etcd.clone();
-            // Send the request through `unary`, which finds the leader. Another node may be
-            // the leader now.
-            self.etcd.tunnels().spawn(async move {
+        if let Some(change) = self.by.take() {
+            // Another node may be the leader now.
+            let service = self.service.own();
+            self.service.state().runtime.spawn(async move {
                 // Ignore an error. If there is no leader, the client's key is deleted later, when
                 // its lease expires.
-                let _ = etcd.unary(method, request).await;
+                let _ = service.write(change).await;
             });
         }
     }
 }
 
 /// Waits until the future `waiting` completes, and renews `lease` periodically until then.
-async fn renewed<T>(etcd: &Etcd, lease: i64, waiting: impl Future<Output = T>) -> T {
+async fn renewed<T>(service: &Service, lease: i64, waiting: impl Future<Output = T>) -> T {
     let mut waiting = pin!(waiting);
     loop {
         if let Ok(waited) = timeout(RENEW_EVERY, waiting.as_mut()).await {
@@ -347,7 +356,7 @@ async fn renewed<T>(etcd: &Etcd, lease: i64, waiting: impl Future<Output = T>) -
         }
         // Ignore a failed renewal. If there is no leader, `waiting` also fails, and returns
         // the error.
-        let _ = timeout(TIME_MAX, etcd.consistent().keep_alive(lease)).await;
+        let _ = Box::pin(service.own().renew(vec![lease])).await;
     }
 }
 
@@ -401,12 +410,12 @@ fn operation(operation: Operation) -> RequestOp {
 /// Waits until a key in `ranges` changes after `revision`. `filter` selects a kind of change to
 /// ignore. The function can also return early, so the caller must check the keys again.
 pub(super) async fn until_changed(
-    etcd: &Etcd,
+    service: &Service,
     ranges: Vec<RangeRequest>,
     filter: Option<i32>,
     revision: i64,
-) -> Result<(), Status> {
-    let feed = etcd.feeds().open(etcd.consumer())?;
+) -> Result<(), Error> {
+    let feed = service.state().feeds.open(service.client.as_ref())?;
     for RangeRequest { key, range_end, .. } in ranges {
         let request = WatchCreateRequest {
             key,
@@ -422,7 +431,7 @@ pub(super) async fn until_changed(
     tokio::select! {
         changes = feed.next() => changes.map(drop),
         // The client keeps its place, and its request is repeated at the next leader.
-        () = lost(etcd.consistent()) => Err(Problem::NoLeader.status()),
+        () = service.leader_lost() => Err(Error::unled()),
     }
 }
 

@@ -8,23 +8,16 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bytes::Bytes;
 use dui_kv::{Record, Store};
 use prost::Message;
 use tokio::time::{Instant, timeout};
-use tonic::Status;
 
 use super::order::{Order, places};
 use super::queue::{end_of_key, one, until_changed};
-use crate::codec::decode;
-use crate::error::status;
-use crate::service::{Etcd, apart};
-
-/// The method that lists all queues. Etcd does not have this method.
-pub const LIST: &str = "/dui.Lock/List";
-/// The method that shows one queue. It can wait until the key at the front of the queue
-/// changes. Etcd does not have this method.
-pub const LOOK: &str = "/dui.Lock/Look";
+use crate::service::access::Service;
+use crate::service::error::Error;
+use crate::service::forward::method::Method;
+use crate::service::route::{Call, Effect, Needs, Plan};
 
 /// The largest number of clients that are shown for one queue.
 const SHOWN_MAX: usize = 200;
@@ -89,40 +82,83 @@ pub struct Shown {
     pub age_ms: u64,
 }
 
-/// Lists all queues.
-pub(crate) async fn list(etcd: &Etcd, _request: Bytes) -> Result<Bytes, Status> {
-    let store = etcd.consistent().read().await.map_err(status)?;
-    let now_ms = etcd.consistent().now_ms();
-    let queues = apart(move || all(&store, now_ms)).await?;
-    Ok(Queues { queues }.encode_to_vec().into())
+#[derive(Clone, Message)]
+pub(crate) struct AllQueues {}
+
+impl Service {
+    /// Lists the queues of all locks and elections.
+    pub async fn queues(&self) -> Result<Queues, Error> {
+        self.call(AllQueues {}).await
+    }
+
+    /// Waits until the first key of a queue differs from the key that the client last saw. Then
+    /// returns the queue. The wait lasts at most `wait_ms`.
+    pub async fn look(&self, looked: Looked) -> Result<Queue, Error> {
+        self.call(looked).await
+    }
 }
 
-/// Waits until the first key of a queue differs from the key that the client last saw. Then returns
-/// the queue. The wait lasts at most `wait_ms`.
-pub(crate) async fn look(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
-    let looked: Looked = decode(request)?;
-    let time = Duration::from_millis(looked.wait_ms);
-    let began = Instant::now();
-    let order = etcd.orders().share(&looked.name);
-    loop {
-        etcd.consistent().read().await.map_err(status)?;
-        let now_ms = etcd.consistent().now_ms();
-        let left = time.saturating_sub(began.elapsed());
-        let (queue, awaited, revision) = order.read(etcd.consistent(), |order, store| {
-            let first = order.all().next();
-            let is_due = left.is_zero() || first.map_or(0, Record::mod_revision) != looked.known;
-            let queue = is_due.then(|| queue(order, store, &looked.name, now_ms));
-            // Watch only the first key in the queue, because a new client cannot get in front
-            // of this key. If the queue is empty, watch its whole key range.
-            let awaited = first.map_or_else(|| places(&looked.name), |first| one(first.key()));
-            (queue, awaited, store.revision())
-        })?;
-        if let Some(queue) = queue {
-            return Ok(queue.encode_to_vec().into());
-        }
-        let changed = until_changed(etcd, vec![awaited], None, revision);
-        if let Ok(changed) = timeout(left, changed).await {
-            changed?;
+impl Call for AllQueues {
+    type Output = Queues;
+
+    fn plan(&self) -> Plan {
+        Plan(Method::List, Needs::Leader, Effect::Reads)
+    }
+
+    fn encoded(&self) -> Vec<u8> {
+        self.encode_to_vec()
+    }
+
+    async fn run(self, service: &Service) -> Result<Queues, Error> {
+        let store = service.consistent.read().await?;
+        let now_ms = service.consistent.now_ms();
+        let queues = service
+            .node()
+            .budget
+            .pass(move || all(&store, now_ms))
+            .await;
+        Ok(Queues { queues })
+    }
+}
+
+impl Call for Looked {
+    type Output = Queue;
+
+    fn plan(&self) -> Plan {
+        Plan(Method::Look, Needs::Leader, Effect::Reads)
+    }
+
+    fn encoded(&self) -> Vec<u8> {
+        self.encode_to_vec()
+    }
+
+    async fn run(self, service: &Service) -> Result<Queue, Error> {
+        let time = Duration::from_millis(self.wait_ms);
+        let began = Instant::now();
+        let order = service.state().orders.share(&self.name);
+        loop {
+            service.consistent.read().await?;
+            let now_ms = service.consistent.now_ms();
+            let left = time.saturating_sub(began.elapsed());
+            let (queue, awaited, revision) =
+                order.read(&service.node().managers, |order, store| {
+                    let first = order.all().next();
+                    let is_due =
+                        left.is_zero() || first.map_or(0, Record::mod_revision) != self.known;
+                    let queue = is_due.then(|| queue(order, store, &self.name, now_ms));
+                    // Watch only the first key in the queue, because a new client cannot get in front
+                    // of this key. If the queue is empty, watch its whole key range.
+                    let awaited =
+                        first.map_or_else(|| places(&self.name), |first| one(first.key()));
+                    (queue, awaited, store.revision())
+                })?;
+            if let Some(queue) = queue {
+                return Ok(queue);
+            }
+            let changed = until_changed(service, vec![awaited], None, revision);
+            if let Ok(changed) = timeout(left, changed).await {
+                changed?;
+            }
         }
     }
 }

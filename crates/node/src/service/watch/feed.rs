@@ -8,17 +8,16 @@ use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use dui_kv::{Store, WatchCreateRequest};
-use dui_node::Consumer;
-use dui_node::consensus::ids::ClusterId;
-use dui_node::consistent::Consistent;
+use dui_managers::ids::ClusterId;
 use tokio::sync::{Notify, watch};
 use tokio::task::yield_now;
-use tonic::Status;
 
 use super::answer::Answer;
+use super::messages::RequestUnion;
 use super::streams::Streams;
-use crate::error::Problem;
-use crate::proto::etcdserverpb::watch_request::RequestUnion;
+use crate::limits::budget::Budget;
+use crate::limits::shares::Consumer;
+use crate::service::error::Error;
 
 /// The watches of all clients of this node. A clone is cheap.
 #[derive(Clone)]
@@ -47,15 +46,7 @@ struct State {
 }
 
 impl Feeds {
-    pub(crate) fn new(consistent: Consistent) -> Self {
-        let also = consistent.clone();
-        Self::of(
-            move || consistent.copy_with_cluster(),
-            move || also.changes(),
-        )
-    }
-
-    fn of(
+    pub(crate) fn of(
         copy: impl Fn() -> Option<(ClusterId, Store)> + Send + Sync + 'static,
         changes: impl Fn() -> Option<watch::Receiver<()>> + Send + Sync + 'static,
     ) -> Self {
@@ -69,11 +60,11 @@ impl Feeds {
     /// Opens a stream. The stream's watches count towards the memory limit of `client`.
     ///
     /// # Errors
-    /// [`Problem::NotLeader`]: this node has no copy of the store.
-    pub(crate) fn open(&self, client: Option<&Consumer>) -> Result<Feed, Status> {
+    /// [`Error::NotLeader`]: this node has no copy of the store.
+    pub(crate) fn open(&self, client: Option<&Consumer>) -> Result<Feed, Error> {
         let mut state = self.lock();
         let copy = (self.0.copy)();
-        let (cluster, store) = copy.ok_or_else(|| Problem::NotLeader.status())?;
+        let (cluster, store) = copy.ok_or(Error::NotLeader)?;
         if state.streams.is_none() {
             state.cluster = Some(cluster);
         }
@@ -92,11 +83,11 @@ impl Feeds {
 
     /// Runs `work` on the set of all streams. Returns an error instead if the stream with
     /// the id `stream` is closed.
-    fn with<T>(&self, stream: u64, work: impl FnOnce(&mut Streams) -> T) -> Result<T, Status> {
+    fn with<T>(&self, stream: u64, work: impl FnOnce(&mut Streams) -> T) -> Result<T, Error> {
         let mut state = self.lock();
         let streams = state.streams.as_mut();
         let streams = streams.filter(|streams| streams.contain(stream));
-        streams.map(work).ok_or_else(|| Problem::NotLeader.status())
+        streams.map(work).ok_or(Error::NotLeader)
     }
 
     /// Starts the `Follower` task, unless it is already running.
@@ -195,11 +186,7 @@ impl Feed {
     ///
     /// # Errors
     /// The same errors as for [`Self::next`].
-    pub(super) fn request(
-        &self,
-        request: RequestUnion,
-        newest: i64,
-    ) -> Result<Vec<Answer>, Status> {
+    pub(super) fn request(&self, request: RequestUnion, newest: i64) -> Result<Vec<Answer>, Error> {
         // Update the streams first, because a new watch must begin after all changes that
         // this node already has.
         self.feeds.update();
@@ -214,25 +201,31 @@ impl Feed {
     /// # Errors
     /// The same errors as for [`Self::next`]. There is also an error if the watches of
     /// this node use too much memory.
-    pub(crate) fn watch(&self, request: WatchCreateRequest) -> Result<bool, Status> {
+    pub(crate) fn watch(&self, request: WatchCreateRequest) -> Result<bool, Error> {
         let answers = self.request(RequestUnion::CreateRequest(request), 0)?;
         match &answers[..] {
-            [Answer::Notice(refused)] if refused.canceled => {
-                Err(Status::resource_exhausted(&refused.cancel_reason))
-            }
+            [Answer::Notice(refused)] if refused.canceled => Err(Error::Overloaded),
             answers => Ok(answers.len() == 1),
         }
     }
 
-    /// Waits for the next answers to the client.
+    /// Waits for the next answers to the client. There are none if [`Self::read_long`] is due.
     ///
     /// # Errors
-    /// [`Problem::NotLeader`]: this node no longer has a copy of the store.
-    pub(crate) async fn next(&self) -> Result<Vec<Answer>, Status> {
+    /// [`Error::NotLeader`]: this node no longer has a copy of the store.
+    pub(crate) async fn next(&self) -> Result<Vec<Answer>, Error> {
         loop {
             self.feeds.follow();
-            let next = |streams: &mut Streams| streams.next(self.stream);
-            match self.feeds.with(self.stream, next)? {
+            let next = |streams: &mut Streams| {
+                streams
+                    .long(self.stream)
+                    .is_none()
+                    .then(|| streams.next(self.stream))
+            };
+            let Some(next) = self.feeds.with(self.stream, next)? else {
+                return Ok(Vec::new());
+            };
+            match next {
                 Some(answers) if answers.is_empty() => yield_now().await,
                 Some(answers) => return Ok(answers),
                 None => self.woken.notified().await,
@@ -240,11 +233,28 @@ impl Feed {
         }
     }
 
+    /// Reads a revision with very many changes on another thread, without the lock of all streams.
+    pub(super) async fn read_long(&mut self, budget: &Budget) -> Result<Vec<Answer>, Error> {
+        let Some((mut copy, id, store)) =
+            self.feeds.with(self.stream, |it| it.long(self.stream))?
+        else {
+            return Ok(Vec::new());
+        };
+        let (events, copy) = budget.pass(move || (copy.read(id, &store), copy)).await;
+        self.feeds.with(self.stream, |streams| {
+            let answers = streams.next_by(self.stream, |watches, id, _| {
+                watches.advance(id, &copy);
+                events
+            });
+            answers.unwrap_or_default()
+        })
+    }
+
     /// Returns a progress notification for each watch that has had no event for some time.
     ///
     /// # Errors
     /// The same errors as for [`Self::next`].
-    pub(super) fn report(&self) -> Result<Vec<Answer>, Status> {
+    pub(super) fn report(&self) -> Result<Vec<Answer>, Error> {
         let report = |streams: &mut Streams| streams.report(self.stream);
         self.feeds.with(self.stream, report)
     }
@@ -332,7 +342,7 @@ mod tests {
         feed
     }
 
-    fn next(feed: &Feed, runtime: &Runtime) -> Result<Vec<Answer>, Status> {
+    fn next(feed: &Feed, runtime: &Runtime) -> Result<Vec<Answer>, Error> {
         let next = async { timeout(Duration::from_secs(10), feed.next()).await };
         runtime.block_on(next).unwrap()
     }

@@ -1,0 +1,129 @@
+//! Access: the handle to the service, with the settings of one caller.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use dui_kv::{Header, Store};
+use tokio::time::sleep;
+
+use super::error::Error;
+use super::forward::older::OlderLeader;
+use super::state::State;
+use crate::consistent::{Consistent, Replica};
+use crate::handle::Handle;
+use crate::limits::shares::Consumer;
+
+/// The longest search for a leader, and the default timeout of a request.
+pub(super) const TIME_MAX: Duration = Duration::from_secs(5);
+/// The longest timeout. It keeps deadlines within the range of the clock.
+const TIMEOUT_MAX: Duration = Duration::from_secs(86_400);
+/// How long a node may be without a leader before waiting clients are told. An election is shorter.
+/// This time is three times the election timeout of etcd.
+const LEADERLESS_MAX: Duration = Duration::from_secs(3);
+
+/// Consistent entries, leases, watches, locks and elections, on any node. Clones are cheap.
+///
+/// Every method that can fail returns an [`Error`].
+#[derive(Clone, Debug)]
+pub struct Service {
+    pub(super) consistent: Arc<Consistent>,
+    pub(super) client: Option<Consumer>,
+    pub(super) timeout: Duration,
+    pub(super) is_forwarded: bool,
+}
+
+impl Handle {
+    /// The service for consistent entries, leases, watches, locks and elections.
+    pub fn service(&self) -> Service {
+        Service {
+            consistent: Arc::new(self.consistent()),
+            client: None,
+            timeout: TIME_MAX,
+            is_forwarded: false,
+        }
+    }
+}
+
+impl Service {
+    /// Sets how long a request waits for its answer. Default 5 s, at most a day. A node without a
+    /// leader still gives up after about 5 s. Waits for locks and events have no timeout.
+    #[must_use]
+    pub fn with_timeout(self, timeout: Duration) -> Self {
+        Self {
+            timeout: timeout.min(TIMEOUT_MAX),
+            ..self
+        }
+    }
+
+    /// Counts the memory of requests and watches towards the limits of `client`, also at the leader.
+    #[must_use]
+    pub fn for_client(self, client: Option<Consumer>) -> Self {
+        Self { client, ..self }
+    }
+
+    /// Marks requests as forwarded by another node. They are neither repeated nor forwarded again.
+    #[must_use]
+    pub fn forwarded(self) -> Self {
+        Self {
+            is_forwarded: true,
+            ..self
+        }
+    }
+
+    /// Lets this node reach leaders of older releases, for as long as `adapter` lives.
+    pub fn reach_older_leaders(&self, adapter: Weak<dyn OlderLeader>) {
+        self.state().links.add_adapter(adapter);
+    }
+
+    /// Whether this node knows a leader. Waits out an election.
+    pub async fn has_leader(&self) -> bool {
+        self.consistent.leader(self.patience()).await.is_ok()
+    }
+
+    /// Waits until this node has followed no leader for 3 s. A client cannot tell a quiet cluster
+    /// from a node that is cut off, so the node must then end its waits.
+    pub async fn leader_lost(&self) {
+        loop {
+            match self.patience() {
+                Duration::ZERO => return,
+                left => sleep(left).await,
+            }
+        }
+    }
+
+    /// How much of [`LEADERLESS_MAX`] remains.
+    pub(super) fn patience(&self) -> Duration {
+        LEADERLESS_MAX.saturating_sub(self.consistent.unfollowed())
+    }
+
+    /// The service for this node's own requests, which go to whichever node leads.
+    pub(super) fn own(&self) -> Self {
+        Self {
+            is_forwarded: false,
+            ..self.clone()
+        }
+    }
+
+    pub(super) fn node(&self) -> &Handle {
+        &self.consistent.0
+    }
+
+    pub(super) fn state(&self) -> &State {
+        &self.node().service
+    }
+
+    pub(super) fn replica(&self) -> &Arc<Replica> {
+        &self.node().managers.replica
+    }
+
+    /// The header for a response at `revision`.
+    pub(super) fn header(&self, revision: i64) -> Result<Header, Error> {
+        let header = self.replica().header().ok_or_else(Error::unled)?;
+        Ok(Header { revision, ..header })
+    }
+
+    /// This node's own copy of the store, which may be stale.
+    pub(super) fn copy(&self) -> Result<Store, Error> {
+        self.consistent.copy().ok_or(Error::NotLeader)
+    }
+}

@@ -1,0 +1,379 @@
+//! Entries: reads, writes, transactions, compactions and alarms.
+
+use dui_kv::{
+    AlarmAction, Body, Change, DeleteRangeRequest, Header, Operation, PutRequest, Query, Range,
+    RangeRequest, Record, RequestOp, Response, TxnRequest,
+};
+use prost::Message;
+use tokio::time::timeout;
+
+use super::access::{Service, TIME_MAX};
+use super::decode::{self, Shape, malformed};
+use super::error::Error;
+use super::forward::link::WINDOW_BYTES;
+use super::forward::method::Method;
+use super::leases::new_id;
+use super::reply::Reply;
+use super::route::{Call, Effect, Needs, Plan};
+
+impl Service {
+    /// The entry of `key`. The result reflects every write that was complete before the call.
+    pub async fn get(&self, key: impl Into<Vec<u8>>) -> Result<Option<Record>, Error> {
+        let request = RangeRequest {
+            key: key.into(),
+            ..RangeRequest::default()
+        };
+        Ok(self.range(request).await?.0.kvs.pop())
+    }
+
+    /// All entries whose keys begin with `prefix`, and the revision at which they were read.
+    pub async fn list(&self, prefix: impl Into<Vec<u8>>) -> Result<(Vec<Record>, i64), Error> {
+        let (key, range_end) = keys_with(prefix.into());
+        let request = RangeRequest {
+            key,
+            range_end,
+            ..RangeRequest::default()
+        };
+        let (range, revision) = self.range(request).await?;
+        Ok((range.kvs, revision))
+    }
+
+    /// Reads a range into memory. Also returns the revision of the store. With `keys_only`, the
+    /// records may lack their values.
+    pub async fn range(&self, request: RangeRequest) -> Result<(Range, i64), Error> {
+        let keys_only = request.keys_only;
+        let response = self
+            .typed(self.read(request).await?, Shape::Range, true)
+            .await?;
+        match response.body {
+            Body::Range(range) => Ok((Range { keys_only, ..range }, response.revision)),
+            _ => Err(malformed()),
+        }
+    }
+
+    /// Sets the value of `key`, and returns the revision of the write.
+    pub async fn put(
+        &self,
+        key: impl Into<Vec<u8>>,
+        value: impl Into<Vec<u8>>,
+    ) -> Result<i64, Error> {
+        Ok(self.change(Change::Put(put(key, value, 0))).await?.revision)
+    }
+
+    /// Deletes `key`, and returns whether it existed.
+    pub async fn delete(&self, key: impl Into<Vec<u8>>) -> Result<bool, Error> {
+        let request = DeleteRangeRequest {
+            key: key.into(),
+            ..DeleteRangeRequest::default()
+        };
+        let response = self.change(Change::Delete(request)).await?;
+        Ok(matches!(response.body, Body::Delete { deleted: 1.., .. }))
+    }
+
+    /// Runs a transaction.
+    pub async fn txn(&self, txn: TxnRequest) -> Result<TxnOutcome, Error> {
+        self.change(Change::Txn(txn)).await?.try_into()
+    }
+
+    /// Makes any change that a client may make. With [`Change::once`], a transaction, compaction,
+    /// grant or revocation is repeated safely if the leader fails before it answers.
+    pub async fn change(&self, change: Change) -> Result<Response, Error> {
+        let (shape, is_read) = (
+            Shape::of(&change),
+            txn_in(&change).is_some_and(is_read_only),
+        );
+        self.typed(self.write(change).await?, shape, is_read).await
+    }
+
+    /// Like [`Self::range`], for a caller that passes the answer on. Its memory is bounded.
+    pub async fn read(&self, request: RangeRequest) -> Result<Reply, Error> {
+        request.check()?;
+        self.call(request).await
+    }
+
+    /// Like [`Self::change`], for a caller that passes the answer on.
+    pub async fn write(&self, change: Change) -> Result<Reply, Error> {
+        self.call(Write::new(change)?).await
+    }
+
+    /// Writes on this node, as a step of a long request. Without the timeout, the write could wait
+    /// for ever on a leader that has lost its majority.
+    pub(super) async fn write_here(&self, change: Change) -> Result<Response, Error> {
+        let written = timeout(TIME_MAX, self.replica().write(change)).await;
+        written.map_err(|_| Error::TimedOut)?
+    }
+
+    async fn typed(&self, reply: Reply, shape: Shape, is_read: bool) -> Result<Response, Error> {
+        let budget = &self.node().budget;
+        // A transaction can read the same keys a hundred times.
+        let check = |bytes| match shape == Shape::Txn && bytes > budget.bytes_max() {
+            true if is_read => Err(Error::AnswerTooLarge),
+            true => Err(dui_kv::Error::DoneBefore.into()),
+            false => Ok(()),
+        };
+        let response = match reply.into_local() {
+            Ok((answer, _)) if answer.is_complete() => answer.into_response(),
+            Ok((answer, _)) => budget.pass(|| answer.into_response()).await,
+            Err(encoded) => {
+                check(encoded.length())?;
+                let bytes = encoded.whole().await?;
+                return match bytes.len() > WINDOW_BYTES {
+                    true => budget.pass(move || decode::response(shape, &bytes)).await,
+                    false => decode::response(shape, &bytes),
+                };
+            }
+        };
+        match response.body {
+            Body::Repeated(_) => decode::response(shape, &response.encode(&Header::default())),
+            Body::Txn { .. } => check(response.size()).map(|()| response),
+            _ => Ok(response),
+        }
+    }
+
+    async fn query(&self, query: Query, needs: Needs) -> Result<Reply, Error> {
+        let store = match needs {
+            Needs::Copy => self.copy()?,
+            _ => self.consistent.read_here().await?,
+        };
+        let answer = self.node().budget.read(store, query).await?;
+        Ok(Reply::local(answer, self.header(0)?))
+    }
+
+    /// Waits until the store has freed the memory of all compacted revisions.
+    async fn swept(&self) {
+        let mut changes = self.replica().changes();
+        while self.copy().is_ok_and(|store| !store.is_swept()) && changes.changed().await.is_ok() {}
+    }
+}
+
+/// The result of a transaction.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TxnOutcome {
+    /// Whether all conditions held.
+    pub succeeded: bool,
+    /// The revision of the store after the transaction.
+    pub revision: i64,
+    /// The results of the operations that have run, in their order.
+    pub results: Vec<Body>,
+}
+
+impl TryFrom<Response> for TxnOutcome {
+    type Error = Error;
+
+    fn try_from(Response { revision, body }: Response) -> Result<Self, Error> {
+        let Body::Txn {
+            succeeded,
+            responses,
+        } = body
+        else {
+            return Err(Error::internal("this is not the response to a transaction"));
+        };
+        let results = responses.into_iter().map(|it| it.body).collect();
+        Ok(Self {
+            succeeded,
+            revision,
+            results,
+        })
+    }
+}
+
+impl Call for RangeRequest {
+    type Output = Reply;
+
+    fn plan(&self) -> Plan {
+        reading(Method::Range, self.serializable)
+    }
+
+    fn encoded(&self) -> Vec<u8> {
+        self.encode_to_vec()
+    }
+
+    async fn run(self, service: &Service) -> Result<Reply, Error> {
+        let Plan(_, needs, _) = self.plan();
+        service.query(Query::Range(self), needs).await
+    }
+}
+
+/// A change that a client may make. The other kinds are reserved for the leader.
+#[derive(Clone)]
+pub(super) struct Write(Change, Plan);
+
+impl Write {
+    pub(super) fn new(mut change: Change) -> Result<Self, Error> {
+        change.check()?;
+        let writing = |method| Plan(method, Needs::Leader, Effect::Writes);
+        let reserved = || Error::Unsupported("dui: a client cannot make this change".into());
+        let plan = match &mut change {
+            Change::Put(_) => writing(Method::Put),
+            Change::Delete(_) => writing(Method::Delete),
+            Change::Txn(txn) if is_read_only(txn) => reading(Method::Txn, is_serializable(txn)),
+            Change::Txn(_) => writing(Method::Txn),
+            Change::Compact(_) => writing(Method::Compact),
+            Change::Revoke(_) => writing(Method::Revoke),
+            Change::Grant(grant) => {
+                if grant.id == 0 {
+                    grant.id = new_id()?;
+                }
+                writing(Method::Grant)
+            }
+            Change::Alarm(alarm) if alarm.action() == AlarmAction::Get => {
+                Plan(Method::Alarm, Needs::Leader, Effect::Reads)
+            }
+            Change::Alarm(_) => writing(Method::Alarm),
+            Change::Once(once) => match Self::new(once.change.take().ok_or_else(reserved)?)? {
+                read @ Self(_, Plan(.., Effect::Reads)) => return Ok(read),
+                Self(
+                    inner,
+                    Plan(Method::Txn | Method::Compact | Method::Grant | Method::Revoke, ..),
+                ) => {
+                    once.change = Some(inner);
+                    Plan(Method::Once, Needs::Leader, Effect::Idempotent)
+                }
+                _ => {
+                    return Err(Error::Unsupported(
+                        "dui: a request of this kind has no id".into(),
+                    ));
+                }
+            },
+            _ => return Err(reserved()),
+        };
+        Ok(Self(change, plan))
+    }
+}
+
+impl Call for Write {
+    type Output = Reply;
+
+    fn plan(&self) -> Plan {
+        self.1
+    }
+
+    fn encoded(&self) -> Vec<u8> {
+        match &self.0 {
+            Change::Put(it) => it.encode_to_vec(),
+            Change::Delete(it) => it.encode_to_vec(),
+            Change::Txn(it) => it.encode_to_vec(),
+            Change::Compact(it) => it.encode_to_vec(),
+            Change::Grant(it) => it.encode_to_vec(),
+            Change::Revoke(it) => it.encode_to_vec(),
+            Change::Alarm(it) => it.encode_to_vec(),
+            Change::Once(it) => it.encode_to_vec(),
+            _ => unreachable!("`Write::new` refuses all other changes"),
+        }
+    }
+
+    async fn run(self, service: &Service) -> Result<Reply, Error> {
+        // If this failed after the write, the caller would conclude that nothing has changed.
+        let header = service.header(0)?;
+        let Self(change, Plan(_, needs, effect)) = self;
+        let response = match change {
+            Change::Txn(txn) if effect == Effect::Reads => {
+                return service.query(Query::Txn(txn), needs).await;
+            }
+            Change::Alarm(asked) if effect == Effect::Reads => {
+                let store = service.consistent.read().await?;
+                let mut alarms = store.alarms(header.member_id);
+                // As in etcd, a client can filter by kind, but not by member. 0 means all kinds.
+                alarms.retain(|alarm| [0, alarm.alarm].contains(&asked.alarm));
+                Response {
+                    revision: store.revision(),
+                    body: Body::Alarms(alarms),
+                }
+            }
+            Change::Compact(compaction) => {
+                let response = Box::pin(service.write_here(change)).await?;
+                if compaction.physical {
+                    service.swept().await;
+                }
+                response
+            }
+            change => {
+                if let Some(txn) = txn_in(&change) {
+                    service.copy()?.visits(txn)?;
+                }
+                service.replica().write(change).await?
+            }
+        };
+        Ok(Reply::local(response, header))
+    }
+}
+
+fn reading(method: Method, is_serializable: bool) -> Plan {
+    match is_serializable {
+        true => Plan(method, Needs::Copy, Effect::Reads),
+        false => Plan(method, Needs::CurrentCopy, Effect::Reads),
+    }
+}
+
+pub(super) fn put(key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>, lease: i64) -> PutRequest {
+    PutRequest {
+        key: key.into(),
+        value: value.into(),
+        lease,
+        ..PutRequest::default()
+    }
+}
+
+/// The `key` and the `range_end` that cover all keys with this prefix.
+pub(super) fn keys_with(prefix: Vec<u8>) -> (Vec<u8>, Vec<u8>) {
+    let end = match prefix.iter().rposition(|byte| *byte < u8::MAX) {
+        Some(last) => [&prefix[..last], &[prefix[last] + 1]].concat(),
+        None => vec![0],
+    };
+    (if prefix.is_empty() { vec![0] } else { prefix }, end)
+}
+
+fn txn_in(change: &Change) -> Option<&TxnRequest> {
+    match change {
+        Change::Txn(txn) => Some(txn),
+        Change::Once(once) => txn_in(once.change.as_ref()?),
+        _ => None,
+    }
+}
+
+/// Whether all operations of `txn` are ranges. Such a transaction is not written to the log.
+pub fn is_read_only(txn: &TxnRequest) -> bool {
+    let reads = |operation: &RequestOp| matches!(operation.request, Some(Operation::Range(_)));
+    txn.success.iter().chain(&txn.failure).all(reads)
+}
+
+/// Whether `txn` has at least one operation, and all its operations are serializable reads. Unlike
+/// etcd, dui does not treat a transaction without operations as serializable. Such a transaction
+/// asks whether its conditions are true now, so it must not run on a stale copy.
+fn is_serializable(txn: &TxnRequest) -> bool {
+    let mut operations = txn.success.iter().chain(&txn.failure).peekable();
+    operations.peek().is_some()
+        && operations
+            .all(|it| matches!(&it.request, Some(Operation::Range(range)) if range.serializable))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_transaction_needs_no_leader_if_it_has_only_serializable_reads() {
+        let read = |serializable| RequestOp {
+            request: Some(Operation::Range(RangeRequest {
+                serializable,
+                ..RangeRequest::default()
+            })),
+        };
+        let txn = |success, failure| TxnRequest {
+            success,
+            failure,
+            ..TxnRequest::default()
+        };
+        assert!(is_serializable(&txn(vec![read(true)], vec![read(true)])));
+        assert!(!is_serializable(&txn(vec![read(true)], vec![read(false)])));
+        assert!(!is_serializable(&txn(Vec::new(), Vec::new())));
+    }
+
+    #[test]
+    fn a_prefix_can_have_any_bytes() {
+        assert_eq!(keys_with(vec![7, 255]), (vec![7, 255], vec![8]));
+        assert_eq!(keys_with(vec![255]), (vec![255], vec![0]));
+        assert_eq!(keys_with(Vec::new()), (vec![0], vec![0]));
+    }
+}

@@ -1,0 +1,54 @@
+//! Method: the kinds of requests that a node forwards.
+
+/// A kind of forwarded request. Nodes send its number, so the numbers never change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+#[non_exhaustive]
+#[repr(i32)]
+pub enum Method {
+    /// Reads a range.
+    Range = 1,
+    /// Writes a key.
+    Put = 2,
+    /// Deletes a range.
+    Delete = 3,
+    /// Runs a transaction.
+    Txn = 4,
+    /// Removes history.
+    Compact = 5,
+    /// Makes a change that has a request id.
+    Once = 6,
+    /// Lists, sets or clears alarms.
+    Alarm = 7,
+    /// Creates a lease.
+    Grant = 8,
+    /// Ends a lease.
+    Revoke = 9,
+    /// Renews leases.
+    Renew = 10,
+    /// Shows a lease.
+    TimeToLive = 11,
+    /// Lists the leases.
+    Leases = 12,
+    /// Waits for a lock or leadership in one call.
+    Campaign = 13,
+    /// Shows the leader of an election.
+    Leader = 14,
+    /// Waits for a lock or leadership for a limited time.
+    Wait = 15,
+    /// Shows a queue.
+    Look = 16,
+    /// Lists the queues.
+    List = 17,
+    /// Opens a stream of watches.
+    Watch = 18,
+}
+
+impl Method {
+    /// Whether the answer can take as long as the caller is willing to wait.
+    pub(crate) fn is_long(self) -> bool {
+        matches!(
+            self,
+            Self::Compact | Self::Campaign | Self::Wait | Self::Look | Self::List
+        )
+    }
+}

@@ -1,0 +1,170 @@
+//! Serve: answers the requests that other nodes forward. Members trust one another, so a request
+//! needs no token.
+
+use std::sync::Arc;
+
+use dui_kv::{Change, LeaseIds, Once, RangeRequest, TxnRequest};
+use futures_util::future::BoxFuture;
+use futures_util::stream::{self, StreamExt};
+use prost::bytes::Bytes;
+use tokio::io::AsyncWriteExt;
+
+use super::link::{Channel, Link};
+use super::links::GREETING;
+use super::method::Method;
+use crate::limits::lane::Claim;
+use crate::rpc::Tunnels;
+use crate::service::access::Service;
+use crate::service::decode::decode;
+use crate::service::entries::Write;
+use crate::service::error::Error;
+use crate::service::leases::{AllLeases, LeaseQuery};
+use crate::service::lock::election::{Campaign, LeaderOf};
+use crate::service::lock::rounds::Wanted;
+use crate::service::lock::shown::{AllQueues, Looked};
+use crate::service::reply::{Output, send_counted};
+use crate::service::route::Call;
+use crate::streams::Tunnel;
+
+/// The largest message that a node accepts. The client port has the same limit.
+const REQUEST_BYTES_MAX: usize = 2 << 20;
+/// A request of at most this size does not count towards the memory budget.
+const FREE_BYTES: usize = 16 << 10;
+
+/// Accepts links until the node stops.
+pub(crate) async fn serve(service: Service, links: Arc<Tunnels>) {
+    let service = service.forwarded();
+    loop {
+        tokio::select! {
+            tunnel = links.next() => drop(tokio::spawn(carry(service.clone(), tunnel))),
+            () = service.node().core.stopped() => return,
+        }
+    }
+}
+
+async fn carry(service: Service, mut tunnel: Tunnel) -> std::io::Result<()> {
+    tunnel.write_u8(GREETING).await?;
+    tunnel.flush().await?;
+    // With a task for each request, the runtime stays fair to probes when thousands wake at once.
+    let accept = |channel, method, client| {
+        tokio::spawn(answer(service.clone().for_client(client), channel, method));
+    };
+    Link::new().run(tunnel, Some(&accept)).await;
+    Ok(())
+}
+
+async fn answer(service: Service, channel: Channel, method: Option<Method>) {
+    let answered = tokio::select! {
+        biased;
+        _ = channel.ended() => Ok(()),
+        answered = receive(&service, &channel, method) => answered,
+    };
+    if let Err(error) = answered {
+        channel.fail(error);
+    }
+}
+
+async fn receive(
+    service: &Service,
+    channel: &Channel,
+    method: Option<Method>,
+) -> Result<(), Error> {
+    let unknown =
+        || Error::Unsupported("dui: the leader does not know this request: upgrade it".into());
+    let (method, first) = (method.ok_or_else(unknown)?, channel.part().await?);
+    if first.length() > REQUEST_BYTES_MAX {
+        return Err(dui_kv::Error::TooLarge.into());
+    }
+    let budget = &service.node().budget;
+    let is_counted = first.length() > FREE_BYTES && method != Method::Renew;
+    let mut claim = is_counted.then(|| budget.writing(service.client.clone()));
+    if let Some(claim) = &claim {
+        let turn = budget.turn(claim, first.length(), first.bytes.len());
+        turn.await.map_err(|_| Error::Overloaded)?;
+    }
+    // A request that may wait for hours must not keep the turn of writes.
+    let _waiting = match claim.take_if(|_| method.is_long()) {
+        Some(claim) => {
+            let account = budget.yielding(service.client.clone());
+            account.take(claim.bytes()).map_err(|_| Error::Overloaded)?;
+            Some(account)
+        }
+        None => None,
+    };
+    let request = channel.complete(first).await?;
+    Request {
+        service,
+        channel,
+        claim,
+    }
+    .start(method, request)?
+    .await
+}
+
+struct Request<'a> {
+    service: &'a Service,
+    channel: &'a Channel,
+    claim: Option<Claim>,
+}
+
+type Running<'a> = BoxFuture<'a, Result<(), Error>>;
+
+impl<'a> Request<'a> {
+    fn start(self, method: Method, bytes: Bytes) -> Result<Running<'a>, Error> {
+        Ok(match method {
+            Method::Range => self.call::<RangeRequest>(decode(bytes)?),
+            Method::Put => self.write(Change::Put(decode(bytes)?))?,
+            Method::Delete => self.write(Change::Delete(decode(bytes)?))?,
+            Method::Txn => {
+                TxnRequest::check_bytes(&bytes)?;
+                self.write(Change::Txn(decode(bytes)?))?
+            }
+            Method::Compact => self.write(Change::Compact(decode(bytes)?))?,
+            Method::Once => {
+                Once::check_bytes(&bytes)?;
+                self.write(Change::Once(decode(bytes)?))?
+            }
+            Method::Alarm => self.write(Change::Alarm(decode(bytes)?))?,
+            Method::Grant => self.write(Change::Grant(decode(bytes)?))?,
+            Method::Revoke => self.write(Change::Revoke(decode(bytes)?))?,
+            Method::Renew => self.call::<LeaseIds>(decode(bytes)?),
+            Method::TimeToLive => self.call::<LeaseQuery>(decode(bytes)?),
+            Method::Leases => self.call(AllLeases {}),
+            Method::Campaign => self.call::<Campaign>(decode(bytes)?),
+            Method::Leader => self.call::<LeaderOf>(decode(bytes)?),
+            Method::Wait => self.call::<Wanted>(decode(bytes)?),
+            Method::Look => self.call::<Looked>(decode(bytes)?),
+            Method::List => self.call(AllQueues {}),
+            Method::Watch => Box::pin(self.watch()),
+        })
+    }
+
+    fn write(self, change: Change) -> Result<Running<'a>, Error> {
+        Ok(self.call(Write::new(change)?))
+    }
+
+    fn call<C: Call + 'a>(self, call: C) -> Running<'a> {
+        Box::pin(async move {
+            let output = self.service.call_here(call).await?;
+            // A slow reader of the answer must not hold the memory of writes.
+            drop(self.claim);
+            output.send(self.service, self.channel).await
+        })
+    }
+
+    /// The first message in each direction is empty, and only opens the stream.
+    async fn watch(self) -> Result<(), Error> {
+        let Self {
+            service, channel, ..
+        } = self;
+        let requests = stream::repeat(()).then(|()| async { decode(channel.message().await?) });
+        let mut replies = service.watch_here(requests.boxed())?;
+        channel.send(&[], 0).await?;
+        while let Some(reply) = replies.next().await {
+            for message in reply?.encode().await? {
+                send_counted(&message, service, channel).await?;
+            }
+        }
+        Ok(())
+    }
+}

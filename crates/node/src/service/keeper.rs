@@ -1,0 +1,152 @@
+//! Keeper: a lease that renews itself, and tells its owner before it can expire.
+//!
+//! The leader starts the time to live when it gets a renewal. The owner counts from the earlier
+//! moment at which it sent the renewal, and gives up a tenth sooner. So the owner knows first.
+
+use std::time::Duration;
+
+use dui_kv::Change;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, sleep_until, timeout};
+
+use super::access::Service;
+use super::entries::put;
+use super::error::Error;
+use crate::clock;
+
+/// The pause after a failed request of a background task.
+pub(super) const RETRY_AFTER: Duration = Duration::from_millis(100);
+/// Timers stand still while the machine sleeps. So a wait reads the clock at least this often.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// A lease that the node renews. Dropping it revokes the lease in the background.
+#[derive(Debug)]
+#[must_use = "dropping a lease revokes it"]
+pub struct Lease {
+    pub(super) service: Service,
+    id: i64,
+    /// Until when the lease cannot expire, on the monotonic clock. Once it has passed, it stays.
+    safe_until: watch::Sender<Duration>,
+    tasks: JoinSet<()>,
+    is_revoked: bool,
+}
+
+impl Service {
+    /// Creates a lease as [`Self::grant`] does, and renews it three times in each `ttl`.
+    pub async fn lease(&self, ttl: Duration) -> Result<Lease, Error> {
+        // The time of the lease counts from the request, so wait out an election first.
+        self.consistent.leader(self.timeout).await?;
+        let sent = clock::mono();
+        let granted = self.grant(ttl).await?;
+        let (id, ttl) = (granted.id, Duration::from_secs(granted.ttl.unsigned_abs()));
+        let safe_until = watch::Sender::new(sent + safe(ttl));
+        let renewing = renew(self.clone(), id, ttl, sent, safe_until.clone());
+        let mut lease = Lease {
+            service: self.clone(),
+            id,
+            safe_until,
+            tasks: JoinSet::new(),
+            is_revoked: false,
+        };
+        lease.lose_after(renewing);
+        Ok(lease)
+    }
+}
+
+impl Lease {
+    /// The id of the lease.
+    pub fn id(&self) -> i64 {
+        self.id
+    }
+
+    /// Whether the lease has ended, or may expire at any moment. A lost lease stays lost.
+    pub fn is_lost(&self) -> bool {
+        *self.safe_until.borrow() <= clock::mono()
+    }
+
+    /// Waits until [`Self::is_lost`] holds. Safe to cancel.
+    pub async fn lost(&self) {
+        let mut changes = self.safe_until.subscribe();
+        while !self.is_lost() {
+            let left = changes.borrow_and_update().saturating_sub(clock::mono());
+            let _ = timeout(left.min(LOOK_EVERY), changes.changed()).await;
+        }
+    }
+
+    /// Writes an entry that is deleted when the lease ends. Returns the revision of the write.
+    pub async fn put(
+        &self,
+        key: impl Into<Vec<u8>>,
+        value: impl Into<Vec<u8>>,
+    ) -> Result<i64, Error> {
+        let change = Change::Put(put(key, value, self.id));
+        Ok(self.service.change(change).await?.revision)
+    }
+
+    /// Ends the lease, unless it has ended already, and waits until its keys are deleted.
+    pub async fn revoke(mut self) -> Result<(), Error> {
+        match self.service.revoke(self.id).await {
+            Ok(_) | Err(Error::Refused(dui_kv::Error::LeaseNotFound)) => self.is_revoked = true,
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Runs `task` in the background. When it ends, or the node stops, the lease is lost.
+    pub(super) fn lose_after(&mut self, task: impl Future<Output = ()> + Send + 'static) {
+        let (safe_until, core) = (self.safe_until.clone(), self.service.node().core.clone());
+        let task = async move {
+            tokio::select! {
+                () = task => {}
+                () = core.stopped() => {}
+            }
+            safe_until.send_replace(Duration::ZERO);
+        };
+        self.tasks.spawn_on(task, &self.service.state().runtime);
+    }
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        if !self.is_revoked {
+            let (service, id) = (self.service.clone(), self.id);
+            // If this fails, the lease expires.
+            self.service
+                .state()
+                .runtime
+                .spawn(async move { service.revoke(id).await });
+        }
+    }
+}
+
+fn safe(ttl: Duration) -> Duration {
+    ttl - ttl / 10
+}
+
+/// Renews a lease until it is lost.
+async fn renew(
+    service: Service,
+    id: i64,
+    ttl: Duration,
+    mut renewed: Duration,
+    safe_until: watch::Sender<Duration>,
+) {
+    loop {
+        sleep_until(clock::instant_of(Some(renewed + ttl / 3))).await;
+        let sent = clock::mono();
+        if *safe_until.borrow() <= sent {
+            return;
+        }
+        match service.renew(vec![id]).await {
+            Ok(answer) if answer.ttls.iter().any(|ttl| *ttl > 0) => renewed = sent,
+            Ok(_) => return,
+            Err(_) => sleep(RETRY_AFTER).await,
+        }
+        safe_until.send_modify(|until| {
+            if *until > clock::mono() {
+                *until = renewed + safe(ttl);
+            }
+        });
+    }
+}

@@ -1,0 +1,215 @@
+//! Leases: grants, renews, revokes and lists leases.
+
+use std::time::Duration;
+
+use dui_kv::{Body, Change, Header, LeaseGrantRequest, LeaseIds, LeaseRevokeRequest, LeaseTtl};
+use prost::Message;
+
+use super::access::Service;
+use super::decode::malformed;
+use super::error::Error;
+use super::forward::method::Method;
+use super::route::{Call, Effect, Needs, Plan};
+
+/// The largest number of leases that one call renews.
+pub const RENEWALS_MAX: usize = 16_384;
+
+/// The result of renewals.
+#[derive(Clone, PartialEq, Eq, Message)]
+#[non_exhaustive]
+pub struct Renewed {
+    /// The cluster, the node that has answered, and the revision of its store.
+    #[prost(message, optional, tag = "1")]
+    pub header: Option<Header>,
+    /// For each lease in turn, its time to live in seconds. 0 if it does not exist.
+    #[prost(int64, repeated, tag = "2")]
+    pub ttls: Vec<i64>,
+}
+
+/// The request for the state of a lease: etcd's `LeaseTimeToLiveRequest`.
+#[derive(Clone, PartialEq, Eq, Message)]
+#[non_exhaustive]
+pub struct LeaseQuery {
+    /// The id of the lease.
+    #[prost(int64, tag = "1")]
+    pub id: i64,
+    /// Whether the answer lists the keys of the lease.
+    #[prost(bool, tag = "2")]
+    pub keys: bool,
+}
+
+/// The state of a lease: etcd's `LeaseTimeToLiveResponse`.
+#[derive(Clone, PartialEq, Eq, Message)]
+#[non_exhaustive]
+pub struct LeaseState {
+    /// The cluster, the node that has answered, and the revision of its store.
+    #[prost(message, optional, tag = "1")]
+    pub header: Option<Header>,
+    /// The id of the lease.
+    #[prost(int64, tag = "2")]
+    pub id: i64,
+    /// The remaining time, in seconds. -1 if the lease does not exist.
+    #[prost(int64, tag = "3")]
+    pub ttl: i64,
+    /// The time to live after a renewal, in seconds.
+    #[prost(int64, tag = "4")]
+    pub granted_ttl: i64,
+    /// The keys of the lease, if they were requested.
+    #[prost(bytes = "vec", repeated, tag = "5")]
+    pub keys: Vec<Vec<u8>>,
+}
+
+/// All leases: etcd's `LeaseLeasesResponse`.
+#[derive(Clone, PartialEq, Eq, Message)]
+#[non_exhaustive]
+pub struct LeaseList {
+    /// The cluster, the node that has answered, and the revision of its store.
+    #[prost(message, optional, tag = "1")]
+    pub header: Option<Header>,
+    /// The leases.
+    #[prost(message, repeated, tag = "2")]
+    pub leases: Vec<LeaseId>,
+}
+
+/// Names a lease: etcd's `LeaseStatus` and `LeaseKeepAliveRequest`.
+#[derive(Clone, PartialEq, Eq, Message)]
+#[non_exhaustive]
+pub struct LeaseId {
+    /// The id of the lease.
+    #[prost(int64, tag = "1")]
+    pub id: i64,
+}
+
+impl From<i64> for LeaseId {
+    fn from(id: i64) -> Self {
+        Self { id }
+    }
+}
+
+#[derive(Clone, Message)]
+pub(super) struct AllLeases {}
+
+impl Service {
+    /// Creates a lease that the caller must renew; [`Self::lease`] renews by itself. `ttl` is
+    /// rounded up to whole seconds, and to at least 2 s.
+    pub async fn grant(&self, ttl: Duration) -> Result<LeaseTtl, Error> {
+        let ttl = ttl
+            .as_millis()
+            .div_ceil(1_000)
+            .try_into()
+            .unwrap_or(i64::MAX);
+        match self
+            .change(Change::Grant(LeaseGrantRequest { ttl, id: 0 }))
+            .await?
+            .body
+        {
+            Body::Lease(lease) => Ok(lease),
+            _ => Err(malformed()),
+        }
+    }
+
+    /// Renews up to [`RENEWALS_MAX`] leases. Concurrent calls on all nodes share a log record.
+    pub async fn renew(&self, ids: Vec<i64>) -> Result<Renewed, Error> {
+        match ids.len() > RENEWALS_MAX {
+            true => Err(dui_kv::Error::TooLarge.into()),
+            false => self.call(LeaseIds { ids }).await,
+        }
+    }
+
+    /// Ends a lease, and deletes its keys. Returns the revision afterwards.
+    pub async fn revoke(&self, id: i64) -> Result<i64, Error> {
+        Ok(self
+            .change(Change::Revoke(LeaseRevokeRequest { id }))
+            .await?
+            .revision)
+    }
+
+    /// The remaining time of a lease, and its keys if `keys` is set.
+    pub async fn time_to_live(&self, id: i64, keys: bool) -> Result<LeaseState, Error> {
+        self.call(LeaseQuery { id, keys }).await
+    }
+
+    /// All leases.
+    pub async fn leases(&self) -> Result<LeaseList, Error> {
+        self.call(AllLeases {}).await
+    }
+}
+
+impl Call for LeaseIds {
+    type Output = Renewed;
+
+    fn plan(&self) -> Plan {
+        Plan(Method::Renew, Needs::Leader, Effect::Idempotent)
+    }
+
+    fn encoded(&self) -> Vec<u8> {
+        self.encode_to_vec()
+    }
+
+    async fn run(self, service: &Service) -> Result<Renewed, Error> {
+        // At a revision that is read after the renewal, a lease might no longer exist.
+        let header = Some(service.header(service.copy()?.revision())?);
+        let ttls = service.replica().keep_all_alive(self.ids).await?;
+        Ok(Renewed { header, ttls })
+    }
+}
+
+impl Call for LeaseQuery {
+    type Output = LeaseState;
+
+    fn plan(&self) -> Plan {
+        Plan(Method::TimeToLive, Needs::Leader, Effect::Reads)
+    }
+
+    fn encoded(&self) -> Vec<u8> {
+        self.encode_to_vec()
+    }
+
+    async fn run(self, service: &Service) -> Result<LeaseState, Error> {
+        let (store, id) = (service.consistent.read().await?, self.id);
+        let header = Some(service.header(store.revision())?);
+        let lease = store.lease(id, service.consistent.now_ms());
+        let keys = match self.keys && lease.is_some() {
+            true => {
+                let keys = move || store.lease_keys(id).map(<[u8]>::to_vec).collect();
+                service.node().budget.pass(keys).await
+            }
+            false => Vec::new(),
+        };
+        let (ttl, granted_ttl) = lease.map_or((-1, 0), |lease| (lease.left, lease.ttl));
+        Ok(LeaseState {
+            header,
+            id,
+            ttl,
+            granted_ttl,
+            keys,
+        })
+    }
+}
+
+impl Call for AllLeases {
+    type Output = LeaseList;
+
+    fn plan(&self) -> Plan {
+        Plan(Method::Leases, Needs::Leader, Effect::Reads)
+    }
+
+    fn encoded(&self) -> Vec<u8> {
+        self.encode_to_vec()
+    }
+
+    async fn run(self, service: &Service) -> Result<LeaseList, Error> {
+        let store = service.consistent.read().await?;
+        let header = Some(service.header(store.revision())?);
+        let leases = move || store.leases().map(|id| LeaseId { id }).collect();
+        let leases = service.node().budget.pass(leases).await;
+        Ok(LeaseList { header, leases })
+    }
+}
+
+/// A random id above 0.
+pub(super) fn new_id() -> Result<i64, Error> {
+    let id = getrandom::u64()
+        .map_err(|error| Error::internal(format!("the system gives no random numbers: {error}")))?;
+    Ok((id as i64 & i64::MAX).max(1))
+}

@@ -1,0 +1,8 @@
+//! Lock: locks and elections. Both are queues, in which the client that has waited longest is next.
+
+pub(super) mod election;
+pub(super) mod guard;
+pub(super) mod order;
+pub(super) mod queue;
+pub(super) mod rounds;
+pub(super) mod shown;

@@ -1,0 +1,48 @@
+//! Service: consistent entries, leases, watches, locks and elections, on any node.
+//!
+//! A [`Service`] finds the node that can carry out a request, and repeats the request while that is
+//! safe. It never executes a write twice. gRPC, the JSON gateway and `/v1` translate to it.
+//!
+//! ```
+//! # use std::time::Duration;
+//! # async fn example(node: dui_node::Handle) -> Result<(), dui_node::service::Error> {
+//! let service = node.service();
+//! let lock = service.lock("nightly", Duration::from_secs(10)).await?;
+//! lock.put("report", "done").await?;
+//! lock.release().await?;
+//! assert!(service.get("report").await?.is_some());
+//! # Ok(())
+//! # }
+//! ```
+
+mod access;
+mod decode;
+mod entries;
+mod error;
+mod forward;
+mod keeper;
+mod leases;
+mod lock;
+mod reply;
+mod route;
+mod state;
+mod watch;
+
+pub use access::Service;
+pub use entries::{TxnOutcome, is_read_only};
+pub use error::Error;
+pub use forward::method::Method;
+pub use forward::older::{Items, OlderLeader};
+pub(crate) use forward::serve::serve;
+pub use keeper::Lease;
+pub use leases::{LeaseId, LeaseList, LeaseQuery, LeaseState, RENEWALS_MAX, Renewed};
+pub use lock::election::{Announced, Campaign, Elected};
+pub use lock::guard::Lock;
+pub use lock::queue::{Place, lock_key};
+pub use lock::rounds::{Standing, Wanted};
+pub use lock::shown::{Looked, Queue, Queues, Shown};
+pub use reply::{Encoded, Reply};
+pub(crate) use state::State;
+pub use watch::messages::{WatchRequest, Watched};
+pub use watch::resuming::Watch;
+pub use watch::session::WatchReply;

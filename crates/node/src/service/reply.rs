@@ -1,0 +1,203 @@
+//! Reply: an answer in the form in which it arose, so that nobody converts it without need.
+//!
+//! This node's store gives typed answers. The leader sends etcd's encoding, which a gRPC client
+//! gets unchanged.
+
+use std::mem;
+use std::time::Duration;
+
+use dui_kv::{Answer, Header, Pieces};
+use futures_util::stream::{self, StreamExt};
+use prost::Message;
+use prost::bytes::Bytes;
+use tokio::runtime::Handle;
+use tokio::time::timeout;
+
+use super::access::Service;
+use super::decode::decode;
+use super::error::Error;
+use super::forward::link::{Channel, Part, WINDOW_BYTES};
+use super::forward::older::Items;
+
+/// An answer with more records is measured on another thread.
+const RECORDS_HERE_MAX: usize = 1_000;
+/// How long another node may take no piece. Its client may first wait 90 s for memory there.
+const STALL_MAX: Duration = Duration::from_secs(120);
+
+/// The answer to a read or a write of entries.
+#[derive(Debug)]
+pub struct Reply(Result<(Answer, Header), Encoded>);
+
+/// A response of etcd's API that the leader has encoded. A large one arrives while it is read.
+#[derive(Debug)]
+pub struct Encoded {
+    first: Part,
+    /// Brings the other parts, if there are any.
+    rest: Option<Channel>,
+}
+
+impl Reply {
+    pub(super) fn local(answer: impl Into<Answer>, header: Header) -> Self {
+        Self(Ok((answer.into(), header)))
+    }
+
+    /// The answer of this node's store, or else that of the leader.
+    pub fn into_local(self) -> Result<(Answer, Header), Encoded> {
+        self.0
+    }
+}
+
+impl Encoded {
+    pub(super) async fn receive(channel: Channel) -> Result<Self, Error> {
+        let first = channel.part().await?;
+        match first.length() <= WINDOW_BYTES {
+            true => Ok(channel.complete(first).await?.into()),
+            false => Ok(Self {
+                first,
+                rest: Some(channel),
+            }),
+        }
+    }
+
+    /// The size of the whole response, in bytes.
+    pub fn length(&self) -> usize {
+        self.first.length()
+    }
+
+    /// The whole response, if it has arrived. One of up to 128 KiB always has.
+    pub fn into_bytes(self) -> Result<Bytes, Self> {
+        match self.rest {
+            None => Ok(self.first.bytes.into()),
+            Some(_) => Err(self),
+        }
+    }
+
+    /// The response in pieces. At most 256 KiB wait on this node.
+    pub fn into_pieces(self) -> Items<Bytes> {
+        let Self { first, rest } = self;
+        let rest = stream::try_unfold((rest, true), |(channel, is_first)| async move {
+            let Some(channel) = channel else {
+                return Ok(None);
+            };
+            if is_first {
+                channel.widen(WINDOW_BYTES);
+            }
+            let Part { bytes, left } = channel.part().await?;
+            Ok(Some((bytes.into(), ((left > 0).then_some(channel), false))))
+        });
+        let first = (!first.bytes.is_empty()).then(|| Ok(first.bytes.into()));
+        stream::iter(first).chain(rest).boxed()
+    }
+
+    pub(super) async fn whole(self) -> Result<Bytes, Error> {
+        match self.rest {
+            Some(channel) => channel.complete(self.first).await,
+            None => Ok(self.first.bytes.into()),
+        }
+    }
+}
+
+impl From<Bytes> for Encoded {
+    fn from(bytes: Bytes) -> Self {
+        Self {
+            first: Part {
+                bytes: bytes.into(),
+                left: 0,
+            },
+            rest: None,
+        }
+    }
+}
+
+/// An answer that can travel between nodes.
+pub(super) trait Output: Send + Sized {
+    fn send(
+        self,
+        service: &Service,
+        to: &Channel,
+    ) -> impl Future<Output = Result<(), Error>> + Send;
+
+    fn receive(encoded: Encoded) -> impl Future<Output = Result<Self, Error>> + Send;
+}
+
+impl<M: Message + Default> Output for M {
+    async fn send(self, service: &Service, to: &Channel) -> Result<(), Error> {
+        send_counted(&self.encode_to_vec(), service, to).await
+    }
+
+    async fn receive(encoded: Encoded) -> Result<Self, Error> {
+        decode(encoded.whole().await?)
+    }
+}
+
+/// Sends a message that is in memory already. If the budget has room, a large one counts in it.
+pub(super) async fn send_counted(
+    message: &[u8],
+    service: &Service,
+    to: &Channel,
+) -> Result<(), Error> {
+    let _account = (message.len() > WINDOW_BYTES).then(|| {
+        let account = service.node().budget.yielding(service.client.clone());
+        account.take(message.len()).map(|()| account)
+    });
+    to.send(message, 0).await
+}
+
+/// Drops pieces away from the event loop. They can be the last owner of millions of versions.
+struct Pinned<'a>(Pieces, &'a Handle);
+
+impl Drop for Pinned<'_> {
+    fn drop(&mut self) {
+        if self.0.left() > WINDOW_BYTES || self.0.memory() > 0 {
+            let pieces = mem::take(&mut self.0);
+            self.1.spawn_blocking(move || drop(pieces));
+        }
+    }
+}
+
+impl Output for Reply {
+    async fn send(self, service: &Service, to: &Channel) -> Result<(), Error> {
+        let (answer, header) = match self.0 {
+            Ok(local) => local,
+            Err(encoded) => return to.send(&encoded.whole().await?, 0).await,
+        };
+        let (budget, is_read) = (&service.node().budget, answer.is_read());
+        let pieces = match answer.records() > RECORDS_HERE_MAX {
+            true => budget.pass(move || answer.pieces(&header)).await,
+            false => answer.pieces(&header),
+        };
+        let mut pinned = Pinned(pieces, &service.state().runtime);
+        let pieces = &mut pinned.0;
+        let claim = (pieces.left() > WINDOW_BYTES).then(|| budget.reading(service.client.clone()));
+        if let Some(claim) = &claim {
+            // The length tells the caller that the request is answered, however long its turn takes.
+            to.send(&[], pieces.left()).await?;
+            let bytes = pieces.memory() + WINDOW_BYTES;
+            match is_read {
+                true => budget
+                    .turn(claim, bytes, 0)
+                    .await
+                    .map_err(|_| Error::Overloaded)?,
+                false => claim.force(bytes),
+            }
+        }
+        while pieces.left() > 0 {
+            let mut piece = Vec::new();
+            if pieces.must_search() {
+                let mut taken = mem::take(pieces);
+                (piece, *pieces) = budget
+                    .pass(move || (taken.next().unwrap_or_default(), taken))
+                    .await;
+            } else {
+                pieces.write(&mut piece);
+            }
+            let sent = timeout(STALL_MAX, to.send(&piece, pieces.left())).await;
+            sent.map_err(|_| Error::TimedOut)??;
+        }
+        Ok(())
+    }
+
+    async fn receive(encoded: Encoded) -> Result<Self, Error> {
+        Ok(Self(Err(encoded)))
+    }
+}

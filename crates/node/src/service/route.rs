@@ -1,0 +1,302 @@
+//! Route: decides which node carries out a request, and whether the request is sent again.
+//!
+//! ```text
+//!   caller ─▶ any node ─▶ the leader, or this node itself
+//!                ▲            │ it no longer leads, and has changed nothing
+//!                └────────────┘ repeat for up to 5 s
+//! ```
+//!
+//! A request is repeated if the failed attempt has changed nothing, or if a second execution is
+//! harmless. In all other cases, the caller learns that the outcome is unknown.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use dui_core::NodeId;
+use futures_util::FutureExt;
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+
+use super::access::{Service, TIME_MAX};
+use super::error::Error;
+use super::forward::links::{FORMER_LEADER_MAX, Path};
+use super::forward::method::Method;
+use super::reply::{Encoded, Output};
+use crate::consistent::Place;
+
+/// The news of another leader starts the next attempt at once. Without news, the pause between two
+/// attempts doubles from the first of these times to the second.
+const PAUSE_MIN: Duration = Duration::from_millis(1);
+pub(super) const PAUSE_MAX: Duration = Duration::from_millis(20);
+/// How long a forwarded request waits for the end of an election, which this node may have won.
+const ELECTION_MAX: Duration = Duration::from_millis(100);
+/// If a long request fails after more than this time, the search for a leader begins anew.
+const WAIT_MIN: Duration = Duration::from_secs(1);
+
+/// A request with one answer.
+pub(super) trait Call: Clone + Send + Sync {
+    type Output: Output;
+
+    fn plan(&self) -> Plan;
+
+    /// The request as another node gets it.
+    fn encoded(&self) -> Vec<u8>;
+
+    /// Carries out the request on this node.
+    fn run(self, service: &Service) -> impl Future<Output = Result<Self::Output, Error>> + Send;
+}
+
+/// How a request is routed.
+#[derive(Clone, Copy)]
+pub(super) struct Plan(pub(super) Method, pub(super) Needs, pub(super) Effect);
+
+/// Which node can carry out a request.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Needs {
+    /// Any voter, even without a leader.
+    Copy,
+    /// Any voter that can bring its copy up to date.
+    CurrentCopy,
+    Leader,
+}
+
+/// What a request does to the store.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Effect {
+    Reads,
+    /// A second execution is harmless.
+    Idempotent,
+    Writes,
+}
+
+impl Service {
+    /// Carries out a request, here or at the leader.
+    pub(super) async fn call<C: Call>(&self, call: C) -> Result<C::Output, Error> {
+        let plan @ Plan(method, needs, effect) = call.plan();
+        let began = Instant::now();
+        let search = self.timeout.min(TIME_MAX);
+        let mut tries = Tries::new(effect, began + search);
+        let mut is_here = needs != Needs::Leader;
+        loop {
+            let known = self.replica().place();
+            is_here = is_here && self.consistent.has_copy();
+            let error = match self.path(plan, is_here, tries.until).await {
+                Ok(path) => {
+                    let sent = method.is_long().then(Instant::now);
+                    let attempt = pin!(self.attempt(path, &call, plan));
+                    let error = tokio::select! {
+                        biased;
+                        answer = attempt => match answer {
+                            Ok(answer) => return Ok(answer),
+                            Err(error) => error,
+                        },
+                        () = self.expiry(began), if sent.is_none() => Error::TimedOut,
+                    };
+                    if sent.is_some_and(|sent| sent.elapsed() > WAIT_MIN) {
+                        tries.until = Instant::now() + search;
+                    }
+                    error
+                }
+                Err(error) => error,
+            };
+            if self.is_forwarded {
+                return Err(error);
+            }
+            if is_here && error == Error::NotLeader {
+                // The leader gives this voter no index to read at. It can still answer itself.
+                is_here = false;
+                continue;
+            }
+            let pause = tries.note(error)?;
+            // Retries are rare, so their future must not enlarge that of every request.
+            let _ = Box::pin(timeout(pause, self.consistent.other_leader(known))).await;
+        }
+    }
+
+    /// Carries out a request that has arrived on a link. Its sender keeps the deadline.
+    pub(super) async fn call_here<C: Call>(&self, call: C) -> Result<C::Output, Error> {
+        if call.plan().1 != Needs::Copy {
+            self.leader(Instant::now() + ELECTION_MAX).await?;
+        }
+        call.run(self).await
+    }
+
+    /// The way to the node that carries out a request. `None` means this node.
+    async fn path(
+        &self,
+        Plan(method, needs, _): Plan,
+        is_here: bool,
+        until: Instant,
+    ) -> Result<Option<Path>, Error> {
+        if is_here && needs == Needs::Copy {
+            return Ok(None);
+        }
+        match self.leader(until).await? {
+            Place::There(node) if !is_here => self.reach(node, method, until).await.map(Some),
+            _ => Ok(None),
+        }
+    }
+
+    pub(super) async fn leader(&self, until: Instant) -> Result<Place, Error> {
+        let place = match self.replica().place() {
+            Some(place) => place,
+            None if self.node().core.is_stopped() => return Err(Error::Stopped),
+            None if self.is_forwarded => self.consistent.leader(ELECTION_MAX).await?,
+            None => self.consistent.leader(until - Instant::now()).await?,
+        };
+        match place {
+            Place::There(_) if self.is_forwarded => Err(Error::NotLeader),
+            place => Ok(place),
+        }
+    }
+
+    /// Connects to the leader `node`. Gives up at `until`, or when another node leads.
+    pub(super) async fn reach(
+        &self,
+        node: NodeId,
+        method: Method,
+        until: Instant,
+    ) -> Result<Path, Error> {
+        let links = &self.state().links;
+        if let Some(link) = links.open(node, method) {
+            return Ok(Path::Link(link));
+        }
+        Box::pin(async {
+            tokio::select! {
+                biased;
+                Ok(path) = timeout_at(until, links.reach(node, method)) => path,
+                _ = timeout_at(until, self.consistent.other_leader(Some(Place::There(node)))) => {
+                    Err(Error::NoLeader(format!("the leader {node} cannot be reached")))
+                }
+            }
+        })
+        .await
+    }
+
+    async fn attempt<C: Call>(
+        &self,
+        path: Option<Path>,
+        call: &C,
+        Plan(method, _, effect): Plan,
+    ) -> Result<C::Output, Error> {
+        let is_impatient = effect != Effect::Writes && !method.is_long();
+        let client = self.client.as_ref();
+        let answer = match path {
+            // The box keeps the deep futures of Raft out of the types of all callers.
+            None => return call.clone().run(self).boxed().await,
+            Some(Path::Link(link)) => {
+                let channel = link.open(method, client, is_impatient);
+                channel.send(&call.encoded(), 0).await.map_err(|error| {
+                    match error.is_interruption() {
+                        // The leader cannot have executed a request whose end it lacks.
+                        true => Error::NotLeader,
+                        false => error,
+                    }
+                })?;
+                Encoded::receive(channel).await?
+            }
+            Some(Path::Older(node, adapter)) => {
+                let replaced = Box::pin(async {
+                    self.consistent.other_leader(Some(Place::There(node))).await;
+                    sleep(FORMER_LEADER_MAX).await;
+                });
+                tokio::select! {
+                    biased;
+                    answer = adapter.call(node, method, client, call.encoded().into()) => answer?.into(),
+                    () = replaced, if is_impatient => return Err(Error::LeaderLost),
+                }
+            }
+        };
+        C::Output::receive(answer).await
+    }
+
+    /// Waits until a request must give up. Beyond [`TIME_MAX`], only a node with a leader waits.
+    async fn expiry(&self, began: Instant) {
+        sleep_until(began + self.timeout.min(TIME_MAX)).await;
+        let _ = Box::pin(timeout_at(began + self.timeout, self.leader_lost())).await;
+    }
+}
+
+/// The failed attempts of one request.
+struct Tries {
+    effect: Effect,
+    until: Instant,
+    pause: Duration,
+    /// The latest error after which a write may have been applied.
+    unknown: Option<Error>,
+}
+
+impl Tries {
+    fn new(effect: Effect, until: Instant) -> Self {
+        Self {
+            effect,
+            until,
+            pause: PAUSE_MIN / 2,
+            unknown: None,
+        }
+    }
+
+    /// Returns the longest pause before the next attempt, or the error for the caller.
+    fn note(&mut self, error: Error) -> Result<Duration, Error> {
+        match self.effect {
+            _ if error.is_undelivered() => {}
+            Effect::Reads if error.is_interruption() => {}
+            Effect::Idempotent if error.is_interruption() => self.unknown = Some(error.clone()),
+            // Only the store can tell what has become of an earlier attempt.
+            _ if matches!(error, Error::Refused(_)) => return Err(error),
+            _ => return Err(self.unknown.take().unwrap_or(error)),
+        }
+        self.pause = PAUSE_MAX.min(self.pause * 2);
+        if Instant::now() + self.pause < self.until {
+            return Ok(self.pause);
+        }
+        Err(self.unknown.take().unwrap_or(match error {
+            // A client cannot mend this, and some clients of etcd would stop retrying.
+            Error::NotLeader => Error::TimedOut,
+            error => error,
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_harmless_request_is_repeated_after_it_may_have_arrived() {
+        for effect in [Effect::Reads, Effect::Idempotent, Effect::Writes] {
+            let repeats = |error| {
+                Tries::new(effect, Instant::now() + TIME_MAX)
+                    .note(error)
+                    .is_ok()
+            };
+            assert!(repeats(Error::NotLeader) && repeats(Error::unled()));
+            assert_eq!(repeats(Error::LeaderLost), effect != Effect::Writes);
+            assert_eq!(repeats(Error::ConnectionLost), effect != Effect::Writes);
+            assert!(!repeats(Error::TimedOut) && !repeats(Error::Unsupported(String::new())));
+        }
+    }
+
+    #[test]
+    fn a_write_that_may_be_done_is_not_reported_as_undone() {
+        let result = |effect, first, last| {
+            let mut tries = Tries::new(effect, Instant::now() + TIME_MAX);
+            assert!(tries.note(first).is_ok());
+            tries.until = Instant::now();
+            tries.note(last)
+        };
+        for last in [Error::unled(), Error::Overloaded] {
+            assert_eq!(
+                result(Effect::Idempotent, Error::LeaderLost, last.clone()),
+                Err(Error::LeaderLost)
+            );
+            assert_eq!(
+                result(Effect::Reads, Error::LeaderLost, last.clone()),
+                Err(last.clone())
+            );
+            assert_eq!(
+                result(Effect::Idempotent, Error::NotLeader, last.clone()),
+                Err(last)
+            );
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! State: what all users of the service on one node share.
+
+use std::fmt;
+use std::sync::Arc;
+
+use tokio::runtime::Handle;
+
+use super::forward::links::Links;
+use super::lock::order::Orders;
+use super::watch::feed::Feeds;
+use crate::managers::ManagersState;
+use crate::rpc::RpcClient;
+
+pub(crate) struct State {
+    pub(super) feeds: Feeds,
+    pub(super) orders: Orders,
+    pub(super) links: Links,
+    /// The runtime of the node. That of a caller may shut down before the node stops.
+    pub(super) runtime: Handle,
+}
+
+impl State {
+    /// Call this on the runtime of the node.
+    pub(crate) fn new(managers: &Arc<ManagersState>, rpc: Option<RpcClient>) -> Arc<Self> {
+        let (copied, changed) = (managers.clone(), managers.clone());
+        Arc::new(Self {
+            feeds: Feeds::of(
+                move || copied.copy(),
+                move || Some(changed.replica.changes()),
+            ),
+            orders: Orders::default(),
+            links: Links::new(managers.replica.clone(), rpc),
+            runtime: Handle::current(),
+        })
+    }
+}
+
+impl fmt::Debug for State {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("State")
+    }
+}

@@ -1,0 +1,275 @@
+//! Session: the stream of one client's watches, from this node's copy or from the leader.
+
+use std::collections::VecDeque;
+use std::future::pending;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use dui_kv::{Header, RangeRequest, WatchCreateRequest};
+use futures_util::stream::{self, BoxStream, Fuse, StreamExt, TryStreamExt};
+use prost::Message;
+use prost::bytes::Bytes;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, sleep, timeout};
+
+use super::answer::Answer;
+use super::feed::Feed;
+use super::messages::{RequestUnion, WatchRequest, WatchResponse, Watched};
+use crate::consistent::Place;
+use crate::service::access::Service;
+use crate::service::decode::{decode, event, malformed};
+use crate::service::error::Error;
+use crate::service::forward::link::Channel;
+use crate::service::forward::links::Path;
+use crate::service::forward::method::Method;
+use crate::service::forward::older::Items;
+use crate::service::route::PAUSE_MAX;
+
+/// How often a client gets a progress notification for an idle watch. Etcd uses the same interval.
+const REPORT_EVERY: Duration = Duration::from_secs(600);
+/// Each stream adds 0 to 59 of these units to `REPORT_EVERY`. So streams that were opened at the
+/// same time send their notifications at different times.
+const REPORT_APART: Duration = Duration::from_secs(1);
+/// How long a node without a leader waits before it refuses a watch. Etcd's clients try again
+/// without a pause.
+const REFUSAL_DELAY: Duration = Duration::from_millis(250);
+/// A response with more events is encoded on another thread.
+const EVENTS_HERE_MAX: usize = 4_096;
+
+type Borrowed<'a, T> = BoxStream<'a, Result<T, Error>>;
+
+/// A response on a stream of watches, in the form in which it arose.
+#[derive(Debug)]
+pub struct WatchReply(Form);
+
+#[derive(Debug)]
+enum Form {
+    Local(Answer, Header),
+    Encoded(Bytes),
+}
+
+impl WatchReply {
+    /// The response as etcd's `WatchResponse`, in fragments if the watch has asked for them.
+    pub async fn encode(self) -> Result<Vec<Bytes>, Error> {
+        match self.0 {
+            Form::Local(Answer::Events(id, batch), header)
+                if batch.events.len() > EVENTS_HERE_MAX =>
+            {
+                let encoding = spawn_blocking(move || Answer::Events(id, batch).encode(&header));
+                encoding.await.map_err(|_| Error::Stopped)
+            }
+            Form::Local(answer, header) => Ok(answer.encode(&header)),
+            Form::Encoded(bytes) => Ok(vec![bytes]),
+        }
+    }
+
+    /// The typed response.
+    pub fn typed(self) -> Result<Watched, Error> {
+        let (response, header): (WatchResponse, _) = match self.0 {
+            Form::Local(Answer::Events(watch_id, batch), header) => {
+                let header = Header {
+                    revision: batch.revision,
+                    ..header
+                };
+                return Ok(Watched {
+                    header,
+                    watch_id,
+                    events: batch.events,
+                    ..Watched::default()
+                });
+            }
+            Form::Local(Answer::Notice(notice), header) => (notice, Some(header)),
+            Form::Encoded(bytes) => (decode(bytes)?, None),
+        };
+        let own = response.header.unwrap_or_default();
+        let events = response.events.iter().map(|bytes| event(bytes));
+        Ok(Watched {
+            header: Header {
+                revision: own.revision,
+                ..header.unwrap_or(own)
+            },
+            watch_id: response.watch_id,
+            created: response.created,
+            canceled: response.canceled,
+            compact_revision: response.compact_revision,
+            cancel_reason: response.cancel_reason,
+            events: events.collect::<Option<_>>().ok_or_else(malformed)?,
+        })
+    }
+}
+
+impl Service {
+    /// Opens a stream of any number of watches, as in etcd's API. The stream goes on after the last
+    /// request. It ends with an error when its source fails; [`Self::watch`] resumes by itself.
+    pub async fn watches(&self, requests: Items<WatchRequest>) -> Result<Items<WatchReply>, Error> {
+        self.check_led().await?;
+        let until = Instant::now() + self.patience();
+        let path = loop {
+            if self.consistent.has_copy() {
+                return self.watch_here(requests);
+            }
+            let place @ Place::There(node) = self.leader(until).await? else {
+                return self.watch_here(requests);
+            };
+            match self.reach(node, Method::Watch, until).await {
+                Err(_) if Instant::now() + PAUSE_MAX < until => {
+                    let _ = timeout(PAUSE_MAX, self.consistent.other_leader(Some(place))).await;
+                }
+                reached => break reached?,
+            }
+        };
+        let requests = requests.map_ok(|it| it.encode_to_vec().into()).boxed();
+        let client = self.client.as_ref();
+        let replies = match path {
+            Path::Link(link) => relay(link.open(Method::Watch, client, false), requests).await?,
+            Path::Older(node, adapter) => adapter.watch(node, client, requests).await?,
+        };
+        Ok(self.while_led(replies.map_ok(|it| WatchReply(Form::Encoded(it))).boxed()))
+    }
+
+    /// Like [`Self::watches`], with one watch and typed responses.
+    pub async fn watch_stream(&self, request: WatchCreateRequest) -> Result<Items<Watched>, Error> {
+        let request = WatchCreateRequest {
+            fragment: false,
+            ..request
+        };
+        let replies = self
+            .watches(stream::iter([Ok(request.into())]).boxed())
+            .await?;
+        Ok(replies.map(|reply| reply?.typed()).boxed())
+    }
+
+    /// Refuses a stream whose silence would wrongly tell the client that nothing has changed.
+    pub(crate) async fn check_led(&self) -> Result<(), Error> {
+        if self.patience().is_zero() {
+            sleep(REFUSAL_DELAY).await;
+        }
+        match self.patience().is_zero() {
+            true => Err(Error::unled()),
+            false => Ok(()),
+        }
+    }
+
+    pub(crate) fn watch_here<'a>(
+        &self,
+        requests: Borrowed<'a, WatchRequest>,
+    ) -> Result<Borrowed<'a, WatchReply>, Error> {
+        let feed = self.state().feeds.open(self.client.as_ref())?;
+        let every = REPORT_EVERY + REPORT_APART * (feed.number() % 60) as u32;
+        let mut reports = interval_at(Instant::now() + every, every);
+        reports.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let own = self.own();
+        let requests = requests.and_then(move |request| asked_for(own.clone(), request));
+        let session = Box::new(Session {
+            service: self.clone(),
+            feed,
+            requests: requests.boxed().fuse(),
+            reports,
+            ready: VecDeque::new(),
+        });
+        let replies = stream::try_unfold(session, |mut session| async move {
+            Ok(Some((session.next().await?, session)))
+        });
+        Ok(self.while_led(replies.boxed()))
+    }
+
+    fn while_led<'a>(&self, replies: Borrowed<'a, WatchReply>) -> Borrowed<'a, WatchReply> {
+        let service = self.clone();
+        unless(replies, async move {
+            service.leader_lost().await;
+            Error::unled()
+        })
+    }
+}
+
+/// Passes `items` on until one of them is an error, or until `failure` completes.
+fn unless<'a, T: 'a>(
+    mut items: Borrowed<'a, T>,
+    failure: impl Future<Output = Error> + Send + 'a,
+) -> Borrowed<'a, T> {
+    let (mut failure, mut has_ended) = (Box::pin(failure), false);
+    Box::pin(stream::poll_fn(move |context| {
+        if has_ended {
+            return Poll::Ready(None);
+        }
+        let next = match failure.as_mut().poll(context) {
+            Poll::Ready(error) => Poll::Ready(Some(Err(error))),
+            Poll::Pending => items.poll_next_unpin(context),
+        };
+        has_ended = matches!(next, Poll::Ready(None | Some(Err(_))));
+        next
+    }))
+}
+
+/// Sends `requests` to the leader while its responses are read.
+async fn relay(channel: Channel, mut requests: Items<Bytes>) -> Result<Items<Bytes>, Error> {
+    channel.send(&[], 0).await?;
+    channel.message().await?;
+    let channel = Arc::new(channel);
+    let replies = stream::repeat(channel.clone()).then(|it| async move { it.message().await });
+    Ok(unless(replies.boxed(), async move {
+        while let Some(request) = requests.next().await {
+            if let Err(error) = async { channel.send(&request?, 0).await }.await {
+                return error;
+            }
+        }
+        pending().await
+    }))
+}
+
+/// A request of the client, and the newest revision that the client may already have seen.
+/// `None` if the request is empty.
+type Asked = Option<(RequestUnion, i64)>;
+
+struct Session<'a> {
+    service: Service,
+    feed: Feed,
+    requests: Fuse<Borrowed<'a, Asked>>,
+    reports: Interval,
+    ready: VecDeque<Answer>,
+}
+
+impl Session<'_> {
+    async fn next(&mut self) -> Result<WatchReply, Error> {
+        loop {
+            if let Some(answer) = self.ready.pop_front() {
+                return Ok(WatchReply(Form::Local(answer, self.service.header(0)?)));
+            }
+            let answers = tokio::select! {
+                Some(asked) = self.requests.next() => match asked? {
+                    Some((request, newest)) => self.feed.request(request, newest)?,
+                    None => Vec::new(),
+                },
+                answers = self.feed.next() => match answers? {
+                    none if none.is_empty() => self.feed.read_long(&self.service.node().budget).await?,
+                    answers => answers,
+                },
+                _ = self.reports.tick() => self.feed.report()?,
+            };
+            self.ready = answers.into();
+        }
+    }
+}
+
+/// For a new watch without a start revision, a follower gets the current revision. Its own can be
+/// too old, and the watch would then report changes that the client made before it. The client's
+/// other watches keep running meanwhile.
+async fn asked_for(service: Service, request: WatchRequest) -> Result<Asked, Error> {
+    let mut newest = 0;
+    if let Some(RequestUnion::CreateRequest(create)) = &request.request_union
+        && create.start_revision == 0
+        && let Some(Place::There(_)) = service.replica().place()
+    {
+        let read = RangeRequest {
+            key: vec![0],
+            count_only: true,
+            ..RangeRequest::default()
+        };
+        // The box keeps this large future out of every idle stream.
+        newest = Box::pin(service.range(read))
+            .await
+            .map_or(0, |(_, revision)| revision);
+    }
+    Ok(request.request_union.map(|request| (request, newest)))
+}
