@@ -10,7 +10,7 @@ use axum::extract::Request;
 use axum::response::Response;
 
 use crate::access::auth::Principal;
-use crate::access::guard::peer;
+use crate::access::sender::peer;
 use crate::exchange::refusal::Refusal;
 
 /// How many characters of a request are logged.

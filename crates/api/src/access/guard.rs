@@ -16,23 +16,23 @@
 //! requests at all.
 
 use std::convert::Infallible;
-use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv6Addr};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Instant;
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::{ConnectInfo, FromRequestParts, Request};
+use axum::extract::Request;
 use axum::http::header::{AUTHORIZATION, HOST, ORIGIN};
-use axum::http::request::Parts;
-use axum::http::{Extensions, HeaderMap, Method, StatusCode, Version};
+use axum::http::{HeaderMap, Method, StatusCode, Version};
 use axum::response::{IntoResponse, Response};
 use dui_client::Code;
 use dui_node::Consumer;
 use tower_service::Service;
 
 use crate::access::auth::{Policy, Principal};
+use crate::access::sender::peer;
 use crate::app::App;
 use crate::etcd::{self, Call};
 use crate::exchange::in_flight::InFlight;
@@ -50,9 +50,6 @@ pub(crate) struct Routes {
     pub(crate) app: Option<App>,
     pub(crate) router: Router,
 }
-
-/// The future that a handler returns.
-pub(crate) type Answering = Pin<Box<dyn Future<Output = Response> + Send>>;
 
 impl Service<Request> for Routes {
     type Response = Response;
@@ -259,22 +256,6 @@ fn check_limits(app: &App, client: Option<&Consumer>, request: &Request) -> Resu
     }
 }
 
-/// The client of this request, as identified by the access check.
-pub(crate) fn client(extensions: &Extensions) -> Result<&Principal, Refusal> {
-    let detail = "the router of this request has no guard";
-    let client = extensions.get();
-    client.ok_or_else(|| Refusal::new(Code::Internal, detail))
-}
-
-/// Lets a handler take the client as an argument.
-impl<S: Send + Sync> FromRequestParts<S> for Principal {
-    type Rejection = Refusal;
-
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Refusal> {
-        client(&parts.extensions).cloned()
-    }
-}
-
 /// Checks a request for `/metrics`. Web pages in a browser on this host must not read the metrics.
 /// Clients on other hosts are allowed to use any host name for the node, because monitoring systems
 /// use host names. With `--metrics-token`, every client also needs a token.
@@ -306,18 +287,6 @@ fn check_rebinding(request: &Request) -> Result<(), Refusal> {
         Some(_) => Err(forbidden_host()),
         None => check_origin(request.headers(), "http://", ""),
     }
-}
-
-/// Returns the IP address of the client, or `None` if the server has not provided one.
-/// Our own server provides the address in `Connection`, and axum's server provides it
-/// in `ConnectInfo`.
-pub(crate) fn peer(request: &Request) -> Option<IpAddr> {
-    let extensions = request.extensions();
-    let peer = match extensions.get::<Connection>() {
-        Some(connection) => connection.peer,
-        None => extensions.get::<ConnectInfo<SocketAddr>>()?.0,
-    };
-    Some(peer.ip().to_canonical())
 }
 
 /// Whether the client is on this host. Returns `false` if the client's address is unknown.
@@ -448,6 +417,10 @@ fn check_origin(headers: &HeaderMap, scheme: &str, host: &str) -> Result<(), Ref
 mod tests {
     #![allow(clippy::unwrap_used)]
     use std::sync::Arc;
+
+    use std::net::SocketAddr;
+
+    use axum::extract::ConnectInfo;
 
     use super::*;
     use crate::access::auth::{Role, Token, Tokens};

@@ -6,3 +6,4 @@ pub(crate) mod guard;
 pub(crate) mod permission;
 pub(crate) mod permit;
 pub(crate) mod rates;
+pub(crate) mod sender;

@@ -1,18 +1,22 @@
 //! Permission: the role that a client needs for a route.
 
 use std::future::ready;
+use std::pin::Pin;
 
 use axum::extract::Request;
 use axum::handler::Handler;
-use axum::response::IntoResponse;
+use axum::response::{IntoResponse, Response};
 
 use crate::access::audit::Command;
 use crate::access::auth::{Principal, Role};
-use crate::access::guard::{Answering, client, peer};
+use crate::access::sender::{client, peer};
 use crate::app::App;
 use crate::control::events::PAYLOAD_BYTES_MAX;
 use crate::exchange::in_flight::InFlight;
 use crate::exchange::refusal::Refusal;
+
+/// The future that a handler returns.
+type Answering = Pin<Box<dyn Future<Output = Response> + Send>>;
 
 /// The role that a client needs for a route.
 #[derive(Clone, Copy, Debug)]

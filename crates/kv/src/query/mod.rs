@@ -14,6 +14,7 @@ use crate::txn;
 use crate::versions::{BATCH, Scan, Versions};
 
 pub use pieces::Pieces;
+use pieces::Unread;
 
 /// A request that only reads.
 #[derive(Clone, Debug, PartialEq)]
@@ -34,15 +35,6 @@ pub struct Answer {
     /// is complete.
     unread: Vec<Option<Unread>>,
     is_read: bool,
-}
-
-#[derive(Clone, Debug)]
-struct Unread {
-    scan: Box<Scan>,
-    /// The size of the encoded records.
-    length: usize,
-    /// The memory for a batch of them.
-    memory: usize,
 }
 
 impl Query {

@@ -6,7 +6,6 @@
 use std::collections::VecDeque;
 use std::vec;
 
-use super::Unread;
 use crate::record::Record;
 use crate::response::{
     Body, Header, Response, field_length, number_field, open_field, record_field, record_length,
@@ -41,6 +40,16 @@ enum Part {
 struct Field {
     number: u8,
     keys_only: bool,
+}
+
+/// The records of a range that was only measured.
+#[derive(Clone, Debug)]
+pub(super) struct Unread {
+    pub(super) scan: Box<Scan>,
+    /// The size of the encoded records.
+    pub(super) length: usize,
+    /// The memory for a batch of them.
+    pub(super) memory: usize,
 }
 
 type Unreads = vec::IntoIter<Option<Unread>>;
