@@ -165,7 +165,8 @@ async fn a_client_certificate_has_the_role_of_its_line_as_long_as_that_is_there(
         assert!(why(refused).contains("client's certificate"));
     }
     let counted = "dui_auth_failures_total{reason=\"bad_certificate\"} 2\n";
-    assert!(metrics(&app).await.contains(counted));
+    let is_counted = async || metrics(&app).await.contains(counted);
+    eventually("both are counted", is_counted).await;
 
     lines("admin:ops:cert");
     let refused = grafana.this().await.unwrap_err();
