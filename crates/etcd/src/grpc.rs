@@ -54,9 +54,6 @@ impl Etcd {
     {
         let wanted = request.headers().get(WANTS_LEADER);
         let wants_leader = wanted.is_some_and(|value| value == "true");
-        if wants_leader && !self.service().has_leader().await {
-            return Problem::NoLeader.status().into_http();
-        }
         self.answer(request, wants_leader).await
     }
 
@@ -79,8 +76,13 @@ impl Etcd {
                 .filter(|it| *it > TIME_MAX)
                 .map(|it| self.clone().with_timeout(it));
             let etcd = patient.as_ref().unwrap_or(self);
-            let answered = etcd.answer_once(method, request.into_body()).await;
+            let answered = etcd
+                .answer_once(method, request.into_body(), wants_leader)
+                .await;
             return answered.unwrap_or_else(Status::into_http);
+        }
+        if wants_leader && !self.service().has_leader().await {
+            return Problem::NoLeader.status().into_http();
         }
         let call = Call {
             etcd: self.clone(),
@@ -97,12 +99,17 @@ impl Etcd {
         &self,
         method: &'static Method,
         body: B,
+        wants_leader: bool,
     ) -> Result<Response<Body>, Status>
     where
         B: HttpBody<Data = Bytes>,
         B::Error: Into<BodyError>,
     {
         let request = unary::request(body).await?;
+        // Wait only now. An unread body counts in no budget, and some calls need no token.
+        if wants_leader && !self.service().has_leader().await {
+            return Err(Problem::NoLeader.status());
+        }
         // Count the request in the memory budget only if another node has forwarded it. The client
         // port has already counted the requests that come directly from clients.
         let _place = match self.is_forwarded {

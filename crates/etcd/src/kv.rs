@@ -12,11 +12,8 @@ use crate::reply::Reply;
 use crate::service::Etcd;
 
 pub(crate) async fn range(etcd: &Etcd, request: Bytes) -> Result<Reply, Status> {
-    etcd.service()
-        .read(decode(request)?)
-        .await
-        .map(reply)
-        .map_err(status)
+    let read = etcd.service().read(decode(request)?).await;
+    Ok(reply(read.map_err(status)?, true))
 }
 
 pub(crate) async fn put(etcd: &Etcd, request: Bytes) -> Result<Reply, Status> {
@@ -36,11 +33,9 @@ pub(crate) async fn compact(etcd: &Etcd, request: Bytes) -> Result<Reply, Status
 }
 
 pub(crate) async fn write(etcd: &Etcd, change: Change) -> Result<Reply, Status> {
-    etcd.service()
-        .write(change)
-        .await
-        .map(reply)
-        .map_err(status)
+    let is_read = matches!(&change, Change::Txn(txn) if service::is_read_only(txn));
+    let written = etcd.service().write(change).await;
+    Ok(reply(written.map_err(status)?, is_read))
 }
 
 pub(crate) fn decode_txn(request: Bytes) -> Result<TxnRequest, Status> {
@@ -48,13 +43,14 @@ pub(crate) fn decode_txn(request: Bytes) -> Result<TxnRequest, Status> {
     decode(request)
 }
 
-fn reply(reply: service::Reply) -> Reply {
+fn reply(reply: service::Reply, is_read: bool) -> Reply {
     match reply.into_local().map_err(service::Encoded::into_bytes) {
         Ok((answer, header)) => Reply::local(answer, &header),
         Err(Ok(whole)) => whole.into(),
         Err(Err(large)) => Reply::streamed(
             large.length(),
             Box::pin(large.into_pieces().map_err(status)),
+            is_read,
         ),
     }
 }

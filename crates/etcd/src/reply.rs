@@ -34,7 +34,8 @@ const INTERVAL: Duration = Duration::from_secs(30);
 pub(crate) enum Reply {
     Whole(Bytes),
     Local(Answer, Header),
-    Streamed(usize, Responses),
+    /// The length, the pieces, and whether the call has changed nothing.
+    Streamed(usize, Responses, bool),
 }
 
 /// A reply that has got its memory.
@@ -50,7 +51,7 @@ pub(crate) struct Ready {
 }
 
 /// Marks an HTTP response whose body is finite, and is already counted in the node's budget.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]
 pub struct Claimed;
 
@@ -67,8 +68,8 @@ impl Reply {
     }
 
     /// A message of `length` bytes that arrives from another node.
-    pub(crate) fn streamed(length: usize, pieces: Responses) -> Self {
-        Self::Streamed(length, pieces)
+    pub(crate) fn streamed(length: usize, pieces: Responses, is_read: bool) -> Self {
+        Self::Streamed(length, pieces, is_read)
     }
 
     /// The whole message in one buffer, outside of the budget.
@@ -92,13 +93,18 @@ impl Reply {
         reads: bool,
         room: usize,
     ) -> Result<Ready, Status> {
-        let reads = reads || matches!(&self, Self::Local(answer, _) if answer.is_read());
+        let reads = reads
+            || match &self {
+                Self::Whole(_) => false,
+                Self::Local(answer, _) => answer.is_read(),
+                Self::Streamed(.., is_read) => *is_read,
+            };
         let (source, length, memory, meanwhile) = match self {
             Self::Whole(message) => {
                 let length = message.len();
                 (Source::Whole(message), length, length, length)
             }
-            Self::Streamed(length, pieces) => {
+            Self::Streamed(length, pieces, _) => {
                 let window = FORWARDED_WINDOW as usize;
                 let memory = length.min(PIECES_BYTES + window);
                 (Source::Remote(pieces), length, memory, length.min(window))
@@ -129,21 +135,19 @@ impl Reply {
         let mut rest = None;
         match source {
             Source::Whole(message) if is_short => first.extend_from_slice(&message),
-            Source::Whole(message) => rest = Some(cut(message)),
             Source::Remote(pieces) if is_short => {
                 append(exactly(length, pieces), &mut first).await?
             }
-            Source::Remote(pieces) => rest = Some(exactly(length, pieces)),
             Source::Store(mut pieces) if is_short && pieces.memory() == 0 => {
                 while pieces.left() > 0 {
                     pieces.write(&mut first);
                 }
             }
-            Source::Store(pieces) => {
+            source => {
                 let (sender, mut receiver) = mpsc::channel(1);
-                tokio::spawn(encode(pieces, sender, budget.clone()));
+                tokio::spawn(feed(source, sender, budget.clone()));
                 let pieces = stream::poll_fn(move |context| receiver.poll_recv(context));
-                rest = Some(exactly(length, Box::pin(pieces.map(Ok))));
+                rest = Some(exactly(length, Box::pin(pieces)));
             }
         }
         Ok(Ready {
@@ -161,41 +165,46 @@ enum Source {
     Store(Pieces),
 }
 
-/// Encodes pieces while the client takes them. This is a task of its own, because hyper does not
-/// poll the body of a stalled client, so the body could not release the pinned state.
-async fn encode(mut pieces: Pieces, sender: mpsc::Sender<Bytes>, budget: Budget) {
-    let mut pace = Pace::new(INTERVAL);
-    while pieces.left() > 0 {
-        let Ok(Ok(place)) = timeout_at(pace.deadline(), sender.reserve()).await else {
-            break;
-        };
-        let mut piece = Vec::new();
-        if pieces.must_search() {
-            let began = Instant::now();
-            let search = move || {
-                pieces.write(&mut piece);
-                (pieces, piece)
-            };
-            (pieces, piece) = budget.pass(search).await;
-            pace.excuse(began.elapsed());
-        } else {
-            pieces.write(&mut piece);
+impl Source {
+    async fn next(&mut self, budget: &Budget) -> Option<Result<Bytes, Status>> {
+        match self {
+            Self::Remote(pieces) => pieces.next().await,
+            Self::Whole(rest) => {
+                let length = rest.len().min(WHOLE_BYTES_MAX);
+                (length > 0).then(|| Ok(rest.split_to(length)))
+            }
+            Self::Store(pieces) if pieces.left() == 0 => None,
+            Self::Store(pieces) if pieces.must_search() => {
+                let mut taken = std::mem::take(pieces);
+                let (piece, rest) = budget.pass(move || (taken.next(), taken)).await;
+                *pieces = rest;
+                Some(Ok(piece?.into()))
+            }
+            Self::Store(pieces) => Some(Ok(pieces.next()?.into())),
         }
-        pace.pass(piece.len());
-        if !piece.is_empty() {
-            place.send(piece.into());
-        }
-    }
-    if pieces.left() > 0 || pieces.memory() > 0 {
-        // This can be the last reference to millions of versions.
-        spawn_blocking(move || drop(pieces));
     }
 }
 
-fn cut(message: Bytes) -> Responses {
-    let starts = (0..message.len()).step_by(WHOLE_BYTES_MAX);
-    let piece = move |at: usize| Ok(message.slice(at..message.len().min(at + WHOLE_BYTES_MAX)));
-    Box::pin(stream::iter(starts.map(piece)))
+/// Produces pieces while the client takes them. This is a task of its own, because hyper does not
+/// poll the body of a stalled client, so the body could not release the pinned state.
+async fn feed(mut source: Source, sender: mpsc::Sender<Result<Bytes, Status>>, budget: Budget) {
+    let mut pace = Pace::new(INTERVAL);
+    while let Ok(Ok(place)) = timeout_at(pace.deadline(), sender.reserve()).await {
+        let began = Instant::now();
+        let next = tokio::select! {
+            biased;
+            next = source.next(&budget) => next,
+            () = sender.closed() => None,
+        };
+        let Some(piece) = next else { break };
+        pace.excuse(began.elapsed());
+        pace.pass(piece.as_ref().map_or(0, Bytes::len));
+        place.send(piece);
+    }
+    if matches!(&source, Source::Store(pieces) if pieces.left() > 0 || pieces.memory() > 0) {
+        // This can be the last reference to millions of versions.
+        spawn_blocking(move || drop(source));
+    }
 }
 
 /// Ends `pieces` with an error if they have fewer than `left` bytes.
@@ -261,6 +270,9 @@ mod tests {
         let (answer, budget) = (answer(), Budget::new(64 << 20));
         let stalled = ready(answer.clone(), &budget).await;
         assert!(budget.used() < 1 << 20);
+        let remote = stream::repeat(Ok(Bytes::from(vec![0; 10_000]))).take(100);
+        let remote = Reply::streamed(1_000_000, Box::pin(remote), true);
+        let remote = remote.ready(&budget, None, false, 0).await.unwrap();
         let mut slow = ready(answer.clone(), &budget).await.rest.unwrap();
         let mut read = Vec::new();
         while let Some(piece) = slow.next().await {
@@ -268,8 +280,10 @@ mod tests {
             sleep(INTERVAL / 20).await;
         }
         assert!(read == answer.into_response().encode(&Header::default()));
-        let cut = append(stalled.rest.unwrap(), &mut read).await.unwrap_err();
-        assert_eq!(cut.code(), Code::Unavailable);
+        for stalled in [stalled, remote] {
+            let cut = append(stalled.rest.unwrap(), &mut read).await.unwrap_err();
+            assert_eq!(cut.code(), Code::Unavailable);
+        }
     }
 
     #[tokio::test(start_paused = true)]

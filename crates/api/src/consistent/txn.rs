@@ -2,9 +2,10 @@
 //! module also removes old history (compaction).
 
 use axum::extract::State;
+use axum::response::Response;
 use dui_client::{
     Binary, Code, Compare, Comparison, OperationKind, Problem, Revision, Txn, TxnOperation,
-    TxnOperationResult, TxnResult,
+    TxnResult,
 };
 use dui_kv::{
     Body as Outcome, Change, CompactionRequest, CompareResult, CompareTarget, DeleteRangeRequest,
@@ -18,7 +19,7 @@ use super::call::{Once, OnceHeader, transact, write};
 use super::condition::compare;
 use super::convert::{entry, json_bytes, lease, number, parse_revision, range, revision};
 use crate::app::App;
-use crate::exchange::answer::Json;
+use crate::exchange::answer::{Json, in_pieces};
 use crate::exchange::body::Body;
 use crate::exchange::extract::Query;
 use crate::exchange::few::few;
@@ -70,7 +71,7 @@ pub(crate) async fn txn(
     once: Once,
     in_flight: InFlight,
     Body(body): Body,
-) -> Result<Json<TxnResult>, Refusal> {
+) -> Result<Response, Refusal> {
     let sent: Sent = serde_json::from_slice(&body)
         .map_err(|why| bad(format!("the body is not a valid transaction: {why}")))?;
     drop(body);
@@ -91,12 +92,12 @@ pub(crate) async fn txn(
         // The client must get the result of a write, even if the memory budget is full.
         false => drop(in_flight.answer_now(bytes)),
     }
-    let results = done.results.into_iter().map(result);
-    Ok(Json(TxnResult {
-        succeeded: done.succeeded,
-        revision: number(done.revision),
-        results: results.collect(),
-    }))
+    let head = format!(
+        r#"{{"succeeded":{},"revision":{},"results":["#,
+        done.succeeded, done.revision
+    );
+    let results = separated(done.results.into_iter().map(result));
+    Ok(in_pieces(enclosed(head, results, "]}")))
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -225,20 +226,41 @@ fn operation(operation: TxnOperation) -> Result<RequestOp, Refusal> {
     })
 }
 
-/// Converts the result of one operation.
-fn result(outcome: Outcome) -> TxnOperationResult {
+/// Parts of a JSON text. An entry is converted only when its part is taken.
+type Parts = Box<dyn Iterator<Item = String> + Send>;
+
+/// The JSON of a [`TxnOperationResult`](dui_client::TxnOperationResult).
+fn result(outcome: Outcome) -> Parts {
     match outcome {
-        Outcome::Range(range) => TxnOperationResult {
-            entries: Some(range.kvs.into_iter().map(entry).collect()),
-            more: range.more,
-            ..TxnOperationResult::default()
-        },
-        Outcome::Delete { deleted, .. } => TxnOperationResult {
-            deleted: Some(deleted as u64),
-            ..TxnOperationResult::default()
-        },
-        _ => TxnOperationResult::default(),
+        Outcome::Range(range) => {
+            // An entry consists of strings and numbers, so this cannot fail.
+            let json = |record| part(serde_json::to_string(&entry(record)).unwrap_or_default());
+            let end = if range.more {
+                r#"],"more":true}"#
+            } else {
+                "]}"
+            };
+            enclosed(
+                r#"{"entries":["#,
+                separated(range.kvs.into_iter().map(json)),
+                end,
+            )
+        }
+        Outcome::Delete { deleted, .. } => part(format!(r#"{{"deleted":{deleted}}}"#)),
+        _ => part("{}"),
     }
+}
+
+fn part(text: impl Into<String>) -> Parts {
+    Box::new(std::iter::once(text.into()))
+}
+
+fn enclosed(begin: impl Into<String>, parts: Parts, end: &str) -> Parts {
+    Box::new(part(begin).chain(parts).chain(part(end)))
+}
+
+fn separated(items: impl Iterator<Item = Parts> + Send + 'static) -> Parts {
+    Box::new(items.flat_map(|item| part(",").chain(item)).skip(1))
 }
 
 fn bad(detail: impl Into<String>) -> Refusal {

@@ -1,15 +1,22 @@
 //! Answer: writes JSON responses. The memory of a response is freed when the client has read the
 //! response.
 
+use std::convert::Infallible;
+
 use axum::body::{Body, Bytes};
 use axum::http::HeaderValue;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use dui_client::Code;
+use dui_etcd::Claimed;
 use dui_node::Buffer;
+use futures_util::stream;
 use serde::Serialize;
 
 use crate::exchange::refusal::Refusal;
+
+/// The size at which a piece of a long response ends.
+const PIECE_BYTES: usize = 64 << 10;
 
 /// Like axum's `Json`, but a large response is stored in a [`Buffer`].
 #[derive(Debug)]
@@ -28,4 +35,30 @@ impl<T: Serialize> IntoResponse for Json<T> {
             Err(error) => Refusal::new(Code::Internal, error.to_string()).into_response(),
         }
     }
+}
+
+/// A JSON response whose parts are taken while the client reads. The caller must have reserved the
+/// memory that `parts` holds.
+pub(crate) fn in_pieces(parts: impl Iterator<Item = String> + Send + 'static) -> Response {
+    let mut parts = parts.fuse();
+    let mut pieces = std::iter::from_fn(move || {
+        let mut piece = parts.next()?;
+        while piece.len() < PIECE_BYTES
+            && let Some(part) = parts.next()
+        {
+            piece.push_str(&part);
+        }
+        Some(piece)
+    });
+    let json = [(CONTENT_TYPE, HeaderValue::from_static("application/json"))];
+    let first = pieces.next().unwrap_or_default();
+    if first.len() < PIECE_BYTES {
+        return (json, Body::from(first)).into_response();
+    }
+    let pieces = std::iter::once(first)
+        .chain(pieces)
+        .map(Ok::<_, Infallible>);
+    let mut response = (json, Body::from_stream(stream::iter(pieces))).into_response();
+    response.extensions_mut().insert(Claimed::default());
+    response
 }

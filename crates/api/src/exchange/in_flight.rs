@@ -9,10 +9,12 @@
 //! connection already has an open request, each further request is charged a fixed amount, and gets
 //! a much smaller allowance.
 
+use std::fmt::Display;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::FromRequestParts;
@@ -23,6 +25,7 @@ use dui_client::Code;
 use dui_etcd::Claimed;
 use dui_node::{Account, Budget, BudgetFull, Claim, Consumer};
 use hyper::body::{Frame, SizeHint};
+use tokio::time::timeout;
 
 use crate::exchange::refusal::Refusal;
 use crate::server::connection::Connection;
@@ -45,6 +48,10 @@ pub(crate) const STREAM_WINDOW: u32 = 256 << 10;
 /// A larger message of a stream counts as a large answer, if there is room among those. Smaller ones
 /// do not, because a stream may stall for days, and reads would wait behind it.
 const MESSAGE_BYTES_MAX: usize = 4 << 20;
+
+/// The longest wait for a response that is built whole. A few of them fill the memory. A stalled one
+/// is ended only after this time, so a crowd of stalled clients does not fill it in several rounds.
+const ANSWER_TURN_MAX: Duration = Duration::from_secs(25);
 
 /// The default size limit for a request body. A route can set its own limit.
 pub(crate) const BODY_BYTES_MAX: usize = 2 << 20;
@@ -198,8 +205,12 @@ impl InFlight {
         if total <= FREE_BYTES {
             return self.answer_now(total);
         }
-        let turn = self.0.budget.turn(self.large_answer(), bytes, 0);
-        turn.await.map_err(overloaded)?;
+        let turn = timeout(ANSWER_TURN_MAX, self.large_answer().turn(bytes)).await;
+        turn.map_err(|_| {
+            overloaded(format!(
+                "other answers have used the memory for {ANSWER_TURN_MAX:?}"
+            ))
+        })?;
         self.0.answer.store(total, Ordering::Relaxed);
         Ok(())
     }
@@ -242,7 +253,7 @@ impl InFlight {
     }
 }
 
-fn overloaded(full: BudgetFull) -> Refusal {
+fn overloaded(full: impl Display) -> Refusal {
     let detail = format!(
         "{full}: try again in a moment, read and write less at once, or raise --request-memory"
     );

@@ -9,6 +9,7 @@ mod etcd;
 mod examples;
 mod http2;
 mod keys;
+mod large;
 mod leading;
 mod limits;
 mod locking;

@@ -120,7 +120,10 @@ impl Pieces {
                         large = Some(Part::Tail(record, 0));
                     }
                 }
-                self.parts.push_front(Part::Records(records, field));
+                // An empty part would hide the search behind it from `must_search`.
+                if records.len() > 0 {
+                    self.parts.push_front(Part::Records(records, field));
+                }
                 if let Some(large) = large {
                     self.parts.push_front(large);
                 }

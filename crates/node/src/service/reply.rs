@@ -21,7 +21,7 @@ use super::forward::older::Items;
 
 /// An answer with more records is measured on another thread.
 const RECORDS_HERE_MAX: usize = 1_000;
-/// How long another node may take no piece. Its client may first wait 90 s for memory there.
+/// How long another node may take no piece. Its client may first wait 45 s for memory there.
 const STALL_MAX: Duration = Duration::from_secs(120);
 
 /// The answer to a read or a write of entries.
