@@ -12,7 +12,7 @@ use dui_kv::{Answer, Header, Pieces, Record};
 use dui_node::{Budget, Claim, Consumer, Pace};
 use futures_util::{StreamExt, stream};
 use tokio::sync::mpsc;
-use tokio::task::spawn_blocking;
+use tokio::task::{spawn_blocking, yield_now};
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
@@ -200,6 +200,8 @@ async fn feed(mut source: Source, sender: mpsc::Sender<Result<Bytes, Status>>, b
         pace.excuse(began.elapsed());
         pace.pass(piece.as_ref().map_or(0, Bytes::len));
         place.send(piece);
+        // Let the thread poll its sockets. With a fast reader, it would never run out of tasks.
+        yield_now().await;
     }
     if matches!(&source, Source::Store(pieces) if pieces.left() > 0 || pieces.memory() > 0) {
         // This can be the last reference to millions of versions.

@@ -10,7 +10,7 @@ use axum::response::{IntoResponse, Response};
 use dui_client::Code;
 use dui_etcd::Claimed;
 use dui_node::Buffer;
-use futures_util::stream;
+use futures_util::stream::{self, StreamExt};
 use serde::Serialize;
 
 use crate::exchange::refusal::Refusal;
@@ -55,10 +55,12 @@ pub(crate) fn in_pieces(parts: impl Iterator<Item = String> + Send + 'static) ->
     if first.len() < PIECE_BYTES {
         return (json, Body::from(first)).into_response();
     }
-    let pieces = std::iter::once(first)
-        .chain(pieces)
-        .map(Ok::<_, Infallible>);
-    let mut response = (json, Body::from_stream(stream::iter(pieces))).into_response();
+    let pieces = stream::iter(std::iter::once(first).chain(pieces)).then(async |piece| {
+        // Let the thread serve others, however fast this client reads.
+        tokio::task::yield_now().await;
+        Ok::<_, Infallible>(piece)
+    });
+    let mut response = (json, Body::from_stream(pieces)).into_response();
     response.extensions_mut().insert(Claimed::default());
     response
 }
