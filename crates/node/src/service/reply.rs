@@ -19,6 +19,8 @@ use super::error::Error;
 use super::forward::link::{Channel, Part, WINDOW_BYTES};
 use super::forward::older::Items;
 
+/// A forwarded message of at most this size does not count towards the memory budget.
+pub(super) const FREE_BYTES: usize = 16 << 10;
 /// An answer with more records is measured on another thread.
 const RECORDS_HERE_MAX: usize = 1_000;
 /// How long another node may take no piece. Its client may first wait 45 s for memory there.
@@ -136,7 +138,7 @@ pub(super) async fn send_counted(
     service: &Service,
     to: &Channel,
 ) -> Result<(), Error> {
-    let _account = (message.len() > WINDOW_BYTES).then(|| {
+    let _account = (message.len() > FREE_BYTES).then(|| {
         let account = service.node().budget.yielding(service.client.clone());
         account.take(message.len()).map(|()| account)
     });
@@ -168,11 +170,11 @@ impl Output for Reply {
         };
         let mut pinned = Pinned(pieces, &service.state().runtime);
         let pieces = &mut pinned.0;
-        let claim = (pieces.left() > WINDOW_BYTES).then(|| budget.reading(service.client.clone()));
+        let claim = (pieces.left() > FREE_BYTES).then(|| budget.reading(service.client.clone()));
         if let Some(claim) = &claim {
             // The length tells the caller that the request is answered, however long its turn takes.
             to.send(&[], pieces.left()).await?;
-            let bytes = pieces.memory() + WINDOW_BYTES;
+            let bytes = pieces.memory() + pieces.left().min(WINDOW_BYTES);
             match is_read {
                 true => budget
                     .turn(claim, bytes, 0)

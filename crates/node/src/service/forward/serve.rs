@@ -22,14 +22,12 @@ use crate::service::leases::{AllLeases, LeaseQuery};
 use crate::service::lock::election::{Campaign, LeaderOf};
 use crate::service::lock::rounds::Wanted;
 use crate::service::lock::shown::{AllQueues, Looked};
-use crate::service::reply::{Output, send_counted};
+use crate::service::reply::{FREE_BYTES, Output, send_counted};
 use crate::service::route::Call;
 use crate::streams::Tunnel;
 
 /// The largest message that a node accepts. The client port has the same limit.
 const REQUEST_BYTES_MAX: usize = 2 << 20;
-/// A request of at most this size does not count towards the memory budget.
-const FREE_BYTES: usize = 16 << 10;
 
 /// Accepts links until the node stops.
 pub(crate) async fn serve(service: Service, links: Arc<Tunnels>) {
