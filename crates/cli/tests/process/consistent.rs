@@ -25,7 +25,8 @@ fn json(text: &str) -> Value {
 
 /// Starts a node, and waits until it knows a leader.
 fn start(cluster: &Cluster, name: &str) -> Node {
-    let node = cluster.start(name, &[]);
+    // If a killed node had a default port, a node of another test would take over its clients.
+    let node = cluster.start(name, &["--client-port", "0"]);
     eventually("there is a leader", || {
         node.ask(&["leader"]).status.success().then_some(())
     });
