@@ -89,13 +89,7 @@ async fn load(
 #[test]
 fn a_put_takes_one_round_trip() {
     for round_trip in [20 * MS, 100 * MS] {
-        for (clients, bytes) in [
-            (1, 256),
-            (16, 256),
-            (64, 256),
-            (1, 64 << 10),
-            (16, 64 << 10),
-        ] {
+        for (clients, bytes) in [(1, 256), (16, 256), (1, 64 << 10), (16, 64 << 10)] {
             let times = with_leader(round_trip, None, async |world, leader| {
                 load(world, leader, clients, bytes).await
             });

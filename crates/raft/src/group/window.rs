@@ -13,6 +13,8 @@ const BYTES_FIRST: usize = 32 << 10;
 const BYTES_MAX: usize = 4 << 20;
 /// The delay that our data may add to a link.
 const QUEUE_MAX: Duration = Duration::from_millis(40);
+/// A delay is a queue only if it lasts this long. A busy host delays single responses.
+const LASTING: Duration = Duration::from_millis(100);
 /// A round trip that rises above this is taken for a queue. It would make heartbeats fail.
 const BASE_MAX: Duration = Duration::from_millis(200);
 /// A window that was not needed for this long says nothing about the link any more.
@@ -32,6 +34,8 @@ pub(super) struct Window {
     needed: Instant,
     /// The round trip of the empty link.
     base: Duration,
+    /// Since when all responses have been late.
+    late_since: Option<Instant>,
     recent: [Duration; 2],
     period_began: Instant,
 }
@@ -42,6 +46,7 @@ impl Default for Window {
             bytes: BYTES_FIRST,
             needed: Instant::now(),
             base: Duration::MAX,
+            late_since: None,
             recent: [Duration::MAX; 2],
             period_began: Instant::now(),
         }
@@ -80,10 +85,12 @@ impl Window {
             self.needed = now;
         }
         let queue = delay - self.base;
-        if queue > QUEUE_MAX && self.bytes == BYTES_MIN {
+        self.late_since = (queue > QUEUE_MAX).then(|| self.late_since.unwrap_or(now));
+        let is_queued = self.late_since.is_some_and(|since| now - since >= LASTING);
+        if is_queued && self.bytes == BYTES_MIN {
             // We cannot send less. Most likely the route has become longer.
             self.base = self.base.max(delay.min(BASE_MAX));
-        } else if queue > QUEUE_MAX {
+        } else if is_queued {
             self.bytes = self.bytes.saturating_sub(bytes / 2).max(BYTES_MIN);
         } else if is_needed && queue < QUEUE_MAX / 2 {
             self.bytes = (self.bytes + bytes).min(BYTES_MAX);
@@ -100,25 +107,26 @@ mod tests {
     use super::*;
 
     /// Keeps the window full for a while. The link has this round trip and this rate.
-    fn load(window: &mut Window, round_trip_ms: usize, bytes_per_ms: usize) {
+    async fn load(window: &mut Window, round_trip_ms: usize, bytes_per_ms: usize) {
         for _ in 0..200 {
             let bytes = window.bytes();
             let delay_ms = round_trip_ms.max(bytes / bytes_per_ms);
-            window.handle_response(bytes / 2, bytes, Duration::from_millis(delay_ms as u64));
+            let delay = Duration::from_millis(delay_ms as u64);
+            tokio::time::advance(delay / 2).await;
+            window.handle_response(bytes / 2, bytes, delay);
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_window_follows_the_link() {
         let mut window = Window::default();
-        load(&mut window, 0, usize::MAX);
+        load(&mut window, 0, usize::MAX).await;
+        // The host stalls once.
+        window.handle_response(BYTES_MAX, BYTES_MAX, 10 * QUEUE_MAX);
         assert_eq!((window.bytes(), window.depth()), (BYTES_MAX, 1));
-        load(&mut window, 0, 1_250);
+        load(&mut window, 0, 1_250).await;
         assert!((25_000..=52_000).contains(&window.bytes()), "{window:?}");
-        for _ in 0..2 {
-            tokio::time::advance(PERIOD).await;
-            load(&mut window, 100, usize::MAX);
-        }
+        load(&mut window, 100, usize::MAX).await;
         assert_eq!((window.bytes(), window.depth()), (BYTES_MAX, DEPTH_MAX));
         tokio::time::advance(UNUSED_MAX).await;
         assert_eq!(window.bytes(), BYTES_FIRST);
