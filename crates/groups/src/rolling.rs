@@ -49,6 +49,7 @@ pub(crate) async fn happen(world: &Arc<World>) -> Result<(), Broken> {
     }
     match world.below(4) {
         0 => tempt(world).await,
+        1 => lose_tail(world).await,
         _ => Ok(()),
     }
 }
@@ -91,6 +92,42 @@ async fn tempt(world: &Arc<World>) -> Result<(), Broken> {
 
     world.trouble().cut.clear();
     seat(FOUNDERS).await?;
+    all_fit(world).await
+}
+
+/// Leaves a voter that has missed some writes alone with one whose log has lost them.
+async fn lose_tail(world: &World) -> Result<(), Broken> {
+    let gone = || broken("processes", "a voter or the leader is gone".into());
+    let leader = world.leader().ok_or_else(gone)?;
+    let others: Vec<NodeId> = FOUNDERS.into_iter().filter(|id| *id != leader.id).collect();
+    let (behind, victim) = (others[0], world.process(others[1]).ok_or_else(gone)?);
+    world.trouble().cut.insert((leader.id, behind));
+    let earlier = damage::after_kill(&victim.disk);
+    for _ in 0..5 {
+        write(world).await?;
+    }
+
+    world.tell(&format!("the log of {} loses its tail", victim.id.0));
+    let disk = damage::after_kill(&victim.disk);
+    for name in earlier.names() {
+        if name.starts_with("log-") && disk.names().contains(&name) {
+            dui_disk::put(&disk, &name, &earlier.contents(&name)).expect("this disk works");
+        }
+    }
+    *world.damaged() = Some(victim.id);
+    world.trouble().earlier = Some(disk);
+    world.trouble().stopped.extend([victim.id, leader.id]);
+    victim.kill();
+    until("it has that disk", async || {
+        world.trouble().earlier.is_none()
+    })
+    .await?;
+    leader.kill();
+    world.trouble().stopped.remove(&victim.id);
+    sleep(GAP_MAX).await;
+
+    world.trouble().cut.clear();
+    world.trouble().stopped.clear();
     all_fit(world).await
 }
 
