@@ -204,6 +204,14 @@ fn a_snapshot_resumes_after_each_break_of_a_thin_link() {
             sleep(15 * SECOND).await;
             world.trouble().cut.clear();
         }
+        // The answer to the last part is lost too.
+        let mut agreed = world.process(late.id).expect("it runs").group.agreed();
+        let installed = agreed.wait_for(|it| it.state.kv().revision() > 300);
+        drop(installed.await.expect("it goes on running"));
+        world.trouble().cut.insert((late.id, leader.id));
+        sleep(SECOND).await;
+        world.trouble().cut.clear();
+        assert!(leader.status().matched.get(&late.id) < Some(&300));
         settle(&world).await;
         assert!(sent() - before < STATE_BYTES * 5 / 4, "{}", sent() - before);
         assert_eq!(leader.status().term, term);

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use super::super::link::Network;
 use super::super::{Lane, ResponseFuture, Transport, Unreached};
 use super::*;
-use crate::rpc::{NOT_SAVED, REQUEST_BYTES, Request, Response};
+use crate::rpc::{INSTALLING, NOT_SAVED, REQUEST_BYTES, Request, Response};
 use crate::state_machine::Agreed;
 use crate::types::{RaftId, Types};
 
@@ -55,6 +55,8 @@ struct Follower {
     full: bool,
     /// The number of the request that is lost. The first request has the number 1.
     lost: usize,
+    /// Up to the request with this number, the follower is still installing a snapshot.
+    installing: usize,
     calls: AtomicUsize,
     /// The timeout of each call so far, in order.
     limits: Mutex<Vec<Duration>>,
@@ -77,6 +79,9 @@ impl Transport for Follower {
             Request::Snapshot(..) if self.full => Err((NOT_SAVED, "there is no space")),
             Request::Snapshot(_, _, bytes) => Ok(Some(vec![bytes])),
             Request::SnapshotPart(..) if self.old => Err(("bad_call", "an unknown call")),
+            Request::SnapshotPart(_, _, part) if part.last && number <= self.installing => {
+                Err((INSTALLING, "not yet"))
+            }
             Request::SnapshotPart(vote, meta, part) => {
                 let taken = self.parts.take(ANN, &vote, &meta, part);
                 taken.map_err(|why| ("bad_part", why))
@@ -160,6 +165,18 @@ async fn a_leader_waits_longer_until_a_large_snapshot_is_saved() {
     assert!(others.iter().all(|limit| *limit == PART_MAX), "{others:?}");
     let four_syncs = Duration::from_millis(1_200);
     assert_eq!(*last, PART_MAX + four_syncs);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_waits_for_as_long_as_the_follower_is_at_work() {
+    let bo = Arc::new(Follower {
+        installing: 1_000,
+        ..Follower::default()
+    });
+    let (began, bytes) = (Instant::now(), snapshot(REQUEST_BYTES));
+    send(&bo, &bytes).await.unwrap();
+    assert!(began.elapsed() > 2 * IDLE_MAX);
+    assert!(*bo.installed.lock().unwrap() == [bytes]);
 }
 
 /// The sender must pause if the follower cannot save a snapshot. Otherwise, openraft would resend
