@@ -15,8 +15,10 @@ const BYTES_MAX: usize = 4 << 20;
 const QUEUE_MAX: Duration = Duration::from_millis(40);
 /// A delay is a queue only if it lasts this long. A busy host delays single responses.
 const LASTING: Duration = Duration::from_millis(100);
-/// A round trip that rises above this is taken for a queue. It would make heartbeats fail.
-const BASE_MAX: Duration = Duration::from_millis(200);
+/// Under load, a round trip that rises above this is taken for a queue.
+const BASE_MAX: Duration = Duration::from_millis(100);
+/// This much data in flight is no load on any link.
+const IDLE_BYTES: usize = 2 << 10;
 /// A window that was not needed for this long says nothing about the link any more.
 const UNUSED_MAX: Duration = Duration::from_secs(5);
 /// The recent round trip is the shortest of the current period and the one before.
@@ -87,7 +89,10 @@ impl Window {
         let queue = delay - self.base;
         self.late_since = (queue > QUEUE_MAX).then(|| self.late_since.unwrap_or(now));
         let is_queued = self.late_since.is_some_and(|since| now - since >= LASTING);
-        if is_queued && self.bytes == BYTES_MIN {
+        if is_queued && in_flight <= IDLE_BYTES {
+            // This delay is not our doing.
+            self.base = delay;
+        } else if is_queued && self.bytes == BYTES_MIN {
             // We cannot send less. Most likely the route has become longer.
             self.base = self.base.max(delay.min(BASE_MAX));
         } else if is_queued {
