@@ -57,7 +57,7 @@ pub(crate) async fn fulfil(world: &World, key: &'static str, wish: Wish) -> bool
     }
 }
 
-async fn read(world: &World, process: &Process, key: &'static str) -> bool {
+pub(crate) async fn read(world: &World, process: &Process, key: &'static str) -> bool {
     let call = world.record().call();
     // Half of the reads try the copy of any manager first.
     let mut store = match world.any().filter(|_| world.below(2) == 0) {
@@ -76,7 +76,7 @@ async fn read(world: &World, process: &Process, key: &'static str) -> bool {
 }
 
 /// Writes a new value, or deletes the key.
-async fn write(world: &World, process: &Process, key: &'static str, puts: bool) -> bool {
+pub(crate) async fn write(world: &World, process: &Process, key: &'static str, puts: bool) -> bool {
     let call = world.record().call();
     let new = puts.then_some(call.number);
     let change = match new {

@@ -9,6 +9,7 @@ use dui_kv::{Change, DeleteRangeRequest};
 use dui_raft::simulation::spawn;
 use tokio::time::{Instant, timeout};
 
+use crate::client::{self, KEYS};
 use crate::process::Process;
 use crate::theme::Theme;
 use crate::world::{MANAGERS, Trouble, World};
@@ -143,9 +144,13 @@ async fn split(world: Arc<World>, with: NodeId) {
         return;
     };
     let _ = timeout(CHANGE_MAX, leader.set_voters(&MANAGERS.into())).await;
-    if !world.is_troubled() {
-        return;
+    if world.is_troubled() {
+        part(&world, &leader, with).await;
     }
+}
+
+/// Parts the leader and `with` from the others. Then writes on their side, and reads at `with`.
+pub(crate) async fn part(world: &World, leader: &Process, with: NodeId) {
     world.tell(&format!(
         "{} and {} are parted from the others",
         leader.id.0, with.0
@@ -161,6 +166,16 @@ async fn split(world: Arc<World>, with: NodeId) {
     let mut running = many.into_iter().filter_map(|id| world.process(id));
     if let Some(voter) = running.find(|it| it.status().voters.contains(&it.id)) {
         let _ = voter.group.leader_died(leader.id).await;
+        // The other clients are likely to hang in writes to the old leader.
+        for _ in 0..20 {
+            world.wait(EVERY_MS / 4).await;
+            if voter.leads()
+                && let Some(follower) = world.process(with)
+            {
+                client::write(world, &voter, KEYS[0], true).await;
+                client::read(world, &follower, KEYS[0]).await;
+            }
+        }
     }
 }
 

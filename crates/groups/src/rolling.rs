@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::{self, KEYS};
 use crate::damage;
+use crate::faults::{self, CHANGE_MAX};
 use crate::process::{KIND, Process};
 use crate::record::Broken;
 use crate::waiting::{broken, until};
@@ -50,6 +51,7 @@ pub(crate) async fn happen(world: &Arc<World>) -> Result<(), Broken> {
     match world.below(4) {
         0 => tempt(world).await,
         1 => lose_tail(world).await,
+        2 => outvote(world).await,
         _ => Ok(()),
     }
 }
@@ -129,6 +131,34 @@ async fn lose_tail(world: &World) -> Result<(), Broken> {
     world.trouble().cut.clear();
     world.trouble().stopped.clear();
     all_fit(world).await
+}
+
+/// Leaves the leader of five voters with one follower.
+async fn outvote(world: &World) -> Result<(), Broken> {
+    seat_fit(world, &MANAGERS).await?;
+    if let Some(leader) = world.leader()
+        && let Some(with) = FOUNDERS.into_iter().find(|id| *id != leader.id)
+    {
+        faults::part(world, &leader, with).await;
+    }
+    world.trouble().cut.clear();
+    seat_fit(world, &FOUNDERS).await
+}
+
+/// Makes these managers the voters, and waits until they are fit and one of them leads.
+async fn seat_fit(world: &World, voters: &[NodeId]) -> Result<(), Broken> {
+    let is_done = async || {
+        let Some(leader) = world.leader() else {
+            return false;
+        };
+        let (status, wanted) = (leader.status(), voters.iter().copied().collect());
+        if status.is_changing() || !status.voters.iter().eq(voters) {
+            let _ = timeout(CHANGE_MAX, leader.set_voters(&wanted)).await;
+            return false;
+        }
+        voters.contains(&leader.id) && voters.iter().all(|id| fit(world, *id).is_some())
+    };
+    until("the voters have changed", is_done).await
 }
 
 async fn all_fit(world: &World) -> Result<(), Broken> {

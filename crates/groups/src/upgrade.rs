@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use dui_core::NodeId;
 use dui_managers::version::ClusterVersion;
 
 use crate::process::Process;
@@ -12,6 +13,8 @@ use crate::world::{FOUNDERS, MANAGERS, World};
 
 /// The longest pause between two changes of a binary, in ms.
 const EVERY_MS: u64 = 2_500;
+/// The last founder waits up to this much longer, so that a new leader could raise the version.
+const LAST_MS: u64 = 10_000;
 
 /// Gives all managers one of the older binaries. Call this before they start.
 pub(crate) fn prepare(world: &World) {
@@ -33,6 +36,10 @@ pub(crate) async fn happen(world: Arc<World>) {
         .filter(|_| there_and_back[1].1 > ClusterVersion::FIRST);
     for (id, version) in returns.chain(order.map(|id| (id, ClusterVersion::NEWEST))) {
         world.wait(EVERY_MS).await;
+        let is_new = |other: &NodeId| world.binary(*other) == ClusterVersion::NEWEST;
+        if FOUNDERS.into_iter().filter(|it| !is_new(it)).eq([id]) {
+            world.wait(LAST_MS).await;
+        }
         world.tell(&format!("{} gets binary {version}", id.0));
         world.binaries().insert(id, version);
         if let Some(process) = world.process(id) {
