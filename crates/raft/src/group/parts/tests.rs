@@ -79,9 +79,7 @@ impl Transport for Follower {
             Request::Snapshot(..) if self.full => Err((NOT_SAVED, "there is no space")),
             Request::Snapshot(_, _, bytes) => Ok(Some(vec![bytes])),
             Request::SnapshotPart(..) if self.old => Err(("bad_call", "an unknown call")),
-            Request::SnapshotPart(_, _, part) if part.last && number <= self.installing => {
-                Err((INSTALLING, "not yet"))
-            }
+            Request::SnapshotPart(..) if !self.installed.lock().unwrap().is_empty() => Ok(None),
             Request::SnapshotPart(vote, meta, part) => {
                 let taken = self.parts.take(ANN, &vote, &meta, part);
                 taken.map_err(|why| ("bad_part", why))
@@ -95,6 +93,11 @@ impl Transport for Follower {
             }
             Ok(None) => Response::Other(rpc::Response::Done),
             Err((code, why)) => Response::Other(rpc::Response::refused(code, why)),
+        };
+        let response = match self.installed.lock().unwrap().is_empty() {
+            true => response,
+            false if number <= self.installing => Response::refused(INSTALLING, "not yet"),
+            false => Response::Snapshot(SnapshotResponse::new(vote())),
         };
         Box::pin(async move { Ok(response.encode()) })
     }
