@@ -18,7 +18,7 @@ MISTAKE_SEEDS = 200
 MISTAKE_S_MAX = 300
 MISTAKES = ("skipped-read-index", "leader-restore", "early-acknowledgement", "lease-restart", "trusted-tail",
             "forgetful-vote", "ignored-hash", "unchecked-snapshot", "hasty-readiness", "assumed-version",
-            "ignored-disks", "refused-deletion", "acknowledged-window")
+            "ignored-disks", "refused-deletion", "acknowledged-window", "unapplied-read", "minority-read")
 SUMMARY = re.compile(r"(\d+) seeds, (\d+) operations, ([\d.]+) virtual hours, ([\d.]+) s")
 
 
