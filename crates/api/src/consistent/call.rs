@@ -4,7 +4,7 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use dui_client::Code;
 use dui_kv::{Change, Error, RequestId, Response, TxnRequest};
-use dui_node::service::{self, TxnOutcome};
+use dui_node::service::{self, Service, TxnOutcome};
 use utoipa::IntoParams;
 
 use crate::app::App;
@@ -64,6 +64,15 @@ const REFUSED: &[(Error, Code, &str)] = &[
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Once(pub(super) Option<RequestId>);
 
+impl Once {
+    fn mark(self, change: Change) -> Change {
+        match self.0 {
+            Some(id) => change.once(id),
+            None => change,
+        }
+    }
+}
+
 impl<S: Send + Sync> FromRequestParts<S> for Once {
     type Rejection = Refusal;
 
@@ -92,22 +101,21 @@ pub(crate) struct OnceHeader {
 
 /// Makes a change. If the request has an id, the managers execute it only once, even if the client
 /// retries it.
-pub(super) async fn write(app: &App, change: Change, Once(id): Once) -> Result<Response, Refusal> {
-    let change = match id {
-        Some(id) => change.once(id),
-        None => change,
-    };
-    app.service().change(change).await.map_err(unwritten)
+pub(super) async fn write(app: &App, change: Change, once: Once) -> Result<Response, Refusal> {
+    app.service()
+        .change(once.mark(change))
+        .await
+        .map_err(unwritten)
 }
 
 /// The same as [`write`], for a transaction.
 pub(super) async fn transact(
-    app: &App,
+    service: &Service,
     txn: TxnRequest,
     once: Once,
 ) -> Result<TxnOutcome, Refusal> {
-    let response = write(app, Change::Txn(txn), once).await?;
-    response.try_into().map_err(unwritten)
+    let response = service.change(once.mark(Change::Txn(txn))).await;
+    response.and_then(TxnOutcome::try_from).map_err(unwritten)
 }
 
 /// The refusal of a request that the client can safely send again.

@@ -112,7 +112,7 @@ pub(super) async fn change(
         }],
         failure: Vec::new(),
     };
-    let done = transact(app, txn, once).await?;
+    let done = transact(app.service(), txn, once).await?;
     let revision = number(done.revision);
     Ok(done.succeeded.then_some(Revision { revision }))
 }

@@ -23,6 +23,7 @@ use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use dui_client::Code;
 use dui_etcd::Claimed;
+use dui_node::service::Service;
 use dui_node::{Account, Budget, BudgetFull, Claim, Consumer};
 use hyper::body::{Frame, SizeHint};
 use tokio::time::timeout;
@@ -226,7 +227,13 @@ impl InFlight {
         Ok(())
     }
 
-    fn large_answer(&self) -> &Claim {
+    /// Makes `service` count what it fetches from the leader as a part of this response.
+    pub(crate) fn counting(&self, service: &Service) -> Service {
+        let claim = self.large_answer().clone();
+        service.clone().counting_in(claim, ANSWER_TURN_MAX)
+    }
+
+    fn large_answer(&self) -> &Arc<Claim> {
         let claim = || Arc::new(self.0.budget.reading(self.client()));
         self.0.large_answer.get_or_init(claim)
     }
@@ -245,7 +252,7 @@ impl InFlight {
             }
         }
         let claim = self.0.large_answer.get().cloned();
-        if self.0.account.is_empty() && claim.is_none() {
+        if self.0.account.is_empty() && claim.as_ref().is_none_or(|it| it.bytes() == 0) {
             return response;
         }
         let memory = (self.0.account.clone(), claim);

@@ -1,5 +1,7 @@
 //! Large: tests answers and bodies that do not fit the memory budget.
 
+use std::sync::Arc;
+
 use axum::body::{Body, Bytes};
 use axum::http::{Request, Response};
 use base64::Engine;
@@ -153,5 +155,22 @@ async fn a_native_transaction_sends_a_large_answer_in_pieces() {
         assert_eq!(done.results[1].deleted, Some(1));
         let entries = done.results[2].entries.as_ref().unwrap();
         assert!(entries[0].value.as_bytes() == vec![b'b'; MIB / 2]);
+    }
+}
+
+#[tokio::test]
+async fn a_worker_counts_a_typed_result_and_does_not_wait_for_its_own_claim() {
+    let [ann, bo] = pair(MIB).await;
+    let http2 = Http2::connect(ann.settings.client_address).await;
+    put(&http2, 1, MIB).await;
+    let claim = Arc::new(bo.node.handle().budget().reading(None));
+    let service = bo
+        .node
+        .handle()
+        .service()
+        .counting_in(claim.clone(), DEADLINE);
+    for reads in 1..=2 {
+        service.range(all()).await.unwrap();
+        assert_eq!(claim.bytes() / MIB, reads);
     }
 }

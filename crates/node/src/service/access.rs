@@ -11,6 +11,7 @@ use super::forward::older::OlderLeader;
 use super::state::State;
 use crate::consistent::{Consistent, Replica};
 use crate::handle::Handle;
+use crate::limits::lane::Claim;
 use crate::limits::shares::Consumer;
 
 /// The longest search for a leader, and the default timeout of a request.
@@ -30,6 +31,7 @@ pub struct Service {
     pub(super) client: Option<Consumer>,
     pub(super) timeout: Duration,
     pub(super) is_forwarded: bool,
+    pub(super) answers: Option<(Arc<Claim>, Duration)>,
 }
 
 impl Handle {
@@ -39,6 +41,7 @@ impl Handle {
             consistent: Arc::new(self.consistent()),
             client: None,
             timeout: TIME_MAX,
+            answers: None,
             is_forwarded: false,
         }
     }
@@ -59,6 +62,17 @@ impl Service {
     #[must_use]
     pub fn for_client(self, client: Option<Consumer>) -> Self {
         Self { client, ..self }
+    }
+
+    /// Adds each large typed result to `claim` before it is fetched from the leader. A read waits up
+    /// to `patience` for its turn. Count whatever is built from the result in the same claim: two
+    /// claims of one request could wait for each other.
+    #[must_use]
+    pub fn counting_in(self, claim: Arc<Claim>, patience: Duration) -> Self {
+        Self {
+            answers: Some((claim, patience)),
+            ..self
+        }
     }
 
     /// Marks requests as forwarded by another node. They are neither repeated nor forwarded again.

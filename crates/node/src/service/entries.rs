@@ -116,6 +116,7 @@ impl Service {
             Ok((answer, _)) => budget.pass(|| answer.into_response()).await,
             Err(encoded) => {
                 check(encoded.length())?;
+                self.count(encoded.length(), is_read).await?;
                 let bytes = encoded.whole().await?;
                 return match bytes.len() > WINDOW_BYTES {
                     true => budget.pass(move || decode::response(shape, &bytes)).await,
@@ -128,6 +129,20 @@ impl Service {
             Body::Txn { .. } => check(response.size()).map(|()| response),
             _ => Ok(response),
         }
+    }
+
+    /// Takes the memory for an answer that is still at the leader. That of a write never waits.
+    async fn count(&self, bytes: usize, is_read: bool) -> Result<(), Error> {
+        let Some((claim, patience)) = self.answers.as_ref().filter(|_| bytes > WINDOW_BYTES) else {
+            return Ok(());
+        };
+        if !is_read {
+            claim.force(bytes);
+            return Ok(());
+        }
+        let turn = self.node().budget.turn(claim, bytes, WINDOW_BYTES);
+        let turn = Box::pin(timeout(*patience, turn)).await;
+        turn.ok().and_then(Result::ok).ok_or(Error::Overloaded)
     }
 
     async fn query(&self, query: Query, needs: Needs) -> Result<Reply, Error> {
