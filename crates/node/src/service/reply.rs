@@ -54,7 +54,8 @@ impl Encoded {
         let first = channel.part().await?;
         match first.length() <= WINDOW_BYTES {
             true => Ok(channel.complete(first).await?.into()),
-            false => Ok(Self {
+            // Once the caller has a part of the answer, the request cannot be repeated.
+            false => channel.stay().map(|()| Self {
                 first,
                 rest: Some(channel),
             }),

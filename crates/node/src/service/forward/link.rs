@@ -421,6 +421,16 @@ impl Channel {
         Ok(bytes.into())
     }
 
+    /// Keeps the request with this leader, even if another one is elected. Fails if it is too late.
+    pub(crate) fn stay(&self) -> Result<(), Error> {
+        let mut state = self.link.state();
+        let slot = state.slots.get_mut(&self.id).ok_or(Error::ConnectionLost)?;
+        match (mem::take(&mut slot.is_impatient), &slot.end) {
+            (true, Some(error)) => Err(error.clone()),
+            _ => Ok(()),
+        }
+    }
+
     /// Lets the other side send this much further ahead.
     pub(crate) fn widen(&self, bytes: usize) {
         self.grant(|_| bytes);

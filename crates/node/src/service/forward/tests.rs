@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use super::link::{Channel, Link, WINDOW_BYTES};
 use super::method::Method;
 use crate::Consumer;
-use crate::service::Error;
+use crate::service::{Encoded, Error};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -125,4 +125,16 @@ async fn a_link_closes_when_it_is_idle_or_gets_no_frame() {
     assert!(broken.is_closed() && !idle.is_closed());
     sleep(HOUR).await;
     assert!(idle.is_closed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replaced_leader_finishes_a_large_answer() {
+    let (link, mut accepted) = pair();
+    let (read, large) = (ask(&link, true).await, vec![7; 3 * WINDOW_BYTES]);
+    let (answering, _) = accepted.recv().await.unwrap();
+    answering.send(&[], large.len()).await.unwrap();
+    let begun = Encoded::receive(read).await.unwrap();
+    link.abandon();
+    let (sent, got) = tokio::join!(answering.send(&large, 0), begun.whole());
+    assert!(sent.is_ok() && got.unwrap() == large);
 }
