@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Body, Bytes, HttpBody};
-use axum::extract::{FromRequest, Request};
+use axum::extract::Request;
 use axum::response::Response;
 use dui_client::Code;
 use dui_etcd::{Access, Caller, Etcd, Length, in_json};
+use dui_node::Buffer;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
@@ -124,9 +125,17 @@ fn may_narrow(call: &Call, request: &Request) -> Result<bool, Refusal> {
 /// Reads the body, and lowers the required role to `read` if this request changes nothing.
 async fn narrow(call: &mut Call, request: Request) -> Result<Request, Refusal> {
     let (head, body) = request.into_parts();
-    let request = Request::from_parts(head.clone(), body);
-    let sent = body::Body::from_request(request, &()).await?;
-    let body = Bytes::from(sent.0.into_vec());
+    let in_flight = InFlight::of(&head.extensions);
+    let mut parts = body::Parts::of(Request::from_parts(head.clone(), body));
+    let mut sent = Buffer::default();
+    // This client cannot write, so it gets no turn among the writes.
+    while let Some(part) = parts.next().await? {
+        if let Some(in_flight) = &in_flight {
+            in_flight.body_now(sent.len() + part.len())?;
+        }
+        sent.push(&part);
+    }
+    let body = Bytes::from(sent.into_vec());
     if Etcd::only_reads(head.uri.path(), &body) {
         call.access = Access::Read;
     }

@@ -12,6 +12,7 @@ use tokio::io::AsyncWriteExt;
 use super::link::{Channel, Link};
 use super::links::GREETING;
 use super::method::Method;
+use crate::limits::budget::Account;
 use crate::limits::lane::Claim;
 use crate::rpc::Tunnels;
 use crate::service::access::Service;
@@ -23,7 +24,7 @@ use crate::service::lock::election::{Campaign, LeaderOf};
 use crate::service::lock::rounds::Wanted;
 use crate::service::lock::shown::{AllQueues, Looked};
 use crate::service::reply::{FREE_BYTES, Output, send_counted};
-use crate::service::route::Call;
+use crate::service::route::{Call, Effect};
 use crate::streams::Tunnel;
 
 /// The largest message that a node accepts. The client port has the same limit.
@@ -75,19 +76,18 @@ async fn receive(
     }
     let budget = &service.node().budget;
     let is_counted = first.length() > FREE_BYTES && method != Method::Renew;
-    let mut claim = is_counted.then(|| budget.writing(service.client.clone()));
+    // A transaction shows only after decoding whether it writes.
+    let reads = matches!(method, Method::Range | Method::Leader | Method::Look);
+    let mut claim = (is_counted && !reads).then(|| budget.writing(service.client.clone()));
     if let Some(claim) = &claim {
         let turn = budget.turn(claim, first.length(), first.bytes.len());
         turn.await.map_err(|_| Error::Overloaded)?;
     }
     // A request that may wait for hours must not keep the turn of writes.
-    let _waiting = match claim.take_if(|_| method.is_long()) {
-        Some(claim) => {
-            let account = budget.yielding(service.client.clone());
-            account.take(claim.bytes()).map_err(|_| Error::Overloaded)?;
-            Some(account)
-        }
-        None => None,
+    claim.take_if(|_| method.is_long());
+    let _account = match is_counted && claim.is_none() {
+        true => Some(apart_from_writes(service, first.length())?),
+        false => None,
     };
     let request = channel.complete(first).await?;
     Request {
@@ -97,6 +97,12 @@ async fn receive(
     }
     .start(method, request)?
     .await
+}
+
+fn apart_from_writes(service: &Service, bytes: usize) -> Result<Account, Error> {
+    let account = service.node().budget.yielding(service.client.clone());
+    account.take(bytes).map_err(|_| Error::Overloaded)?;
+    Ok(account)
 }
 
 struct Request<'a> {
@@ -141,8 +147,12 @@ impl<'a> Request<'a> {
         Ok(self.call(Write::new(change)?))
     }
 
-    fn call<C: Call + 'a>(self, call: C) -> Running<'a> {
+    fn call<C: Call + 'a>(mut self, call: C) -> Running<'a> {
         Box::pin(async move {
+            let _account = match self.claim.take_if(|_| call.plan().2 == Effect::Reads) {
+                Some(claim) => Some(apart_from_writes(self.service, claim.bytes())?),
+                None => None,
+            };
             let output = self.service.call_here(call).await?;
             // A slow reader of the answer must not hold the memory of writes.
             drop(self.claim);
