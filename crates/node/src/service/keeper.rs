@@ -37,9 +37,16 @@ impl Service {
     pub async fn lease(&self, ttl: Duration) -> Result<Lease, Error> {
         // The time of the lease counts from the request, so wait out an election first.
         self.consistent.leader(self.timeout).await?;
-        let sent = clock::mono();
+        let mut sent = clock::mono();
         let granted = self.grant(ttl).await?;
         let (id, ttl) = (granted.id, Duration::from_secs(granted.ttl.unsigned_abs()));
+        if clock::mono() > sent + ttl / 3 {
+            // After a slow grant, the lease could count as lost before its first renewal.
+            sent = clock::mono();
+            if !self.renew(vec![id]).await?.ttls.iter().any(|ttl| *ttl > 0) {
+                return Err(dui_kv::Error::LeaseNotFound.into());
+            }
+        }
         let safe_until = watch::Sender::new(sent + safe(ttl));
         let renewing = renew(self.clone(), id, ttl, sent, safe_until.clone());
         let mut lease = Lease {
