@@ -77,8 +77,11 @@ impl Announced {
 }
 
 impl Service {
-    /// Waits until the client is the first of a queue. Dropping the future leaves the queue. The
-    /// caller must renew the lease; [`Self::elect`] renews by itself.
+    /// Waits until the client is the first of a queue. The caller must renew the lease.
+    ///
+    /// Dropping the future during the wait leaves the queue. After an error, or a drop while the
+    /// key is being written, the key can stay: campaign again, or revoke the lease.
+    /// [`Self::elect`] renews and revokes by itself.
     pub async fn campaign(&self, campaign: Campaign) -> Result<Elected, Error> {
         self.call(campaign).await
     }
