@@ -13,7 +13,7 @@ use crate::service::Etcd;
 
 pub(crate) async fn range(etcd: &Etcd, request: Bytes) -> Result<Reply, Status> {
     let read = etcd.service().read(decode(request)?).await;
-    Ok(reply(read.map_err(status)?, true))
+    Ok(reply(read.map_err(failure(true))?, true))
 }
 
 pub(crate) async fn put(etcd: &Etcd, request: Bytes) -> Result<Reply, Status> {
@@ -35,12 +35,22 @@ pub(crate) async fn compact(etcd: &Etcd, request: Bytes) -> Result<Reply, Status
 pub(crate) async fn write(etcd: &Etcd, change: Change) -> Result<Reply, Status> {
     let is_read = matches!(&change, Change::Txn(txn) if service::is_read_only(txn));
     let written = etcd.service().write(change).await;
-    Ok(reply(written.map_err(status)?, is_read))
+    Ok(reply(written.map_err(failure(is_read))?, is_read))
 }
 
 pub(crate) fn decode_txn(request: Bytes) -> Result<TxnRequest, Status> {
     TxnRequest::check_bytes(&request).map_err(refused)?;
     decode(request)
+}
+
+/// A read that gets no memory at the leader ends with `Unavailable`, so that the client repeats it.
+fn failure(is_read: bool) -> impl Fn(service::Error) -> Status {
+    move |error| match error {
+        service::Error::Overloaded if is_read => {
+            Status::unavailable(format!("dui: {error}, or raise --request-memory"))
+        }
+        error => status(error),
+    }
 }
 
 fn reply(reply: service::Reply, is_read: bool) -> Reply {
@@ -49,7 +59,7 @@ fn reply(reply: service::Reply, is_read: bool) -> Reply {
         Err(Ok(whole)) => whole.into(),
         Err(Err(large)) => Reply::streamed(
             large.length(),
-            Box::pin(large.into_pieces().map_err(status)),
+            Box::pin(large.into_pieces().map_err(failure(is_read))),
             is_read,
         ),
     }
