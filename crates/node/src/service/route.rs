@@ -13,7 +13,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use dui_core::NodeId;
-use dui_kv::Error::TooManyKeys;
+use dui_kv::Error::{NoSpace, TooManyKeys};
 use futures_util::FutureExt;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
@@ -243,8 +243,10 @@ impl Tries {
             Effect::Reads if error.is_interruption() => {}
             Effect::Idempotent if error.is_interruption() => self.unknown = Some(error.clone()),
             // Only the store can tell what has become of an earlier attempt. The leader counts
-            // the keys before the store looks up the id.
-            _ if matches!(error, Error::Refused(why) if why != TooManyKeys) => return Err(error),
+            // the keys and the disk space before the store looks up the id.
+            _ if matches!(error, Error::Refused(why) if ![TooManyKeys, NoSpace].contains(&why)) => {
+                return Err(error);
+            }
             _ => return Err(self.unknown.take().unwrap_or(error)),
         }
         self.pause = PAUSE_MAX.min(self.pause * 2);
@@ -286,7 +288,12 @@ mod tests {
             tries.until = Instant::now();
             tries.note(last)
         };
-        for last in [Error::unled(), Error::Overloaded, TooManyKeys.into()] {
+        for last in [
+            Error::unled(),
+            Error::Overloaded,
+            TooManyKeys.into(),
+            NoSpace.into(),
+        ] {
             assert_eq!(
                 result(Effect::Idempotent, Error::LeaderLost, last.clone()),
                 Err(Error::LeaderLost)
