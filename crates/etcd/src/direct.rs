@@ -21,7 +21,8 @@ impl Etcd {
     /// The same errors that a client of etcd gets.
     pub async fn unary(&self, path: &str, request: Bytes) -> Result<Bytes, Status> {
         let method = methods::by_path(path).method()?;
-        self.call(method, request).await?.whole().await
+        let reply = self.call(method, request).await?;
+        reply.whole(self.whole_bytes_max(path)).await
     }
 
     /// Streams a backup file that contains the whole replicated state of the managers. Any

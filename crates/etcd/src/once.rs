@@ -35,7 +35,8 @@ impl Etcd {
             "/etcdserverpb.Lease/LeaseRevoke" => Change::Revoke(decode(request)?),
             _ => return Err(has_no_id()),
         };
-        kv::write(self, change.once(id)).await?.whole().await
+        let reply = kv::write(self, change.once(id)).await?;
+        reply.whole(self.whole_bytes_max(path)).await
     }
 }
 

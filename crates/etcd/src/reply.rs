@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dui_kv::{Answer, Header, Pieces, Record};
+use dui_node::service::Error;
 use dui_node::{Budget, Claim, Consumer, Pace};
 use futures_util::{StreamExt, stream};
 use tokio::sync::mpsc;
@@ -17,6 +18,7 @@ use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
 use crate::codec::Responses;
+use crate::error::status;
 use crate::memory::{FREE_BYTES, overloaded};
 
 /// The largest reply that is encoded at once.
@@ -48,6 +50,19 @@ pub(crate) struct Ready {
     pub(crate) rest: Option<Responses>,
     /// All bytes that go to the client must hold this claim. A small reply has none.
     pub(crate) claim: Option<Arc<Claim>>,
+    /// Whether the call has changed nothing.
+    reads: bool,
+}
+
+impl Ready {
+    /// Refuses a reply of more than `bytes_max` bytes.
+    pub(crate) fn within(self, bytes_max: usize) -> Result<Self, Status> {
+        match self.length > bytes_max {
+            true if self.reads => Err(status(Error::AnswerTooLarge)),
+            true => Err(status(dui_kv::Error::DoneBefore)),
+            false => Ok(self),
+        }
+    }
 }
 
 /// Marks an HTTP response whose body is finite, and is already counted in the node's budget.
@@ -73,11 +88,12 @@ impl Reply {
     }
 
     /// The whole message in one buffer, outside of the budget.
-    pub(crate) async fn whole(self) -> Result<Bytes, Status> {
+    pub(crate) async fn whole(self, bytes_max: usize) -> Result<Bytes, Status> {
         if let Self::Whole(message) = self {
             return Ok(message);
         }
-        let mut ready = self.ready(&Budget::new(0), None, false, 0).await?;
+        let ready = self.ready(&Budget::new(0), None, false, 0).await?;
+        let mut ready = ready.within(bytes_max)?;
         if let Some(rest) = ready.rest {
             append(rest, &mut ready.first).await?;
         }
@@ -155,6 +171,7 @@ impl Reply {
             first,
             rest,
             claim,
+            reads,
         })
     }
 }
@@ -286,6 +303,18 @@ mod tests {
             let cut = append(stalled.rest.unwrap(), &mut read).await.unwrap_err();
             assert_eq!(cut.code(), Code::Unavailable);
         }
+    }
+
+    #[tokio::test]
+    async fn a_reply_that_is_too_large_to_hold_says_whether_the_call_has_written() {
+        let whole = |answer| Reply::local(answer, &Header::default()).whole(1 << 20);
+        let read = whole(answer()).await.unwrap_err();
+        assert_eq!(read.code(), Code::ResourceExhausted);
+        let written = whole(answer().into_response().into()).await.unwrap_err();
+        assert_eq!(
+            written.message(),
+            status(dui_kv::Error::DoneBefore).message()
+        );
     }
 
     #[tokio::test(start_paused = true)]

@@ -148,6 +148,15 @@ impl Etcd {
         self.handle().budget()
     }
 
+    /// The largest reply of the method `path` for a caller that holds it whole. A transaction can
+    /// read the same keys a hundred times. The size of the store bounds all other replies.
+    pub(crate) fn whole_bytes_max(&self, path: &str) -> usize {
+        match path {
+            "/etcdserverpb.KV/Txn" | "/dui.KV/Once" => self.budget().bytes_max(),
+            _ => usize::MAX,
+        }
+    }
+
     /// The connections to other nodes.
     pub(crate) fn tunnels(&self) -> &Tunnels {
         &self.shared.tunnels

@@ -113,11 +113,14 @@ pub(crate) async fn response(
     reply: impl Into<Reply>,
 ) -> Result<Response<Body>, Status> {
     let (reply, reads) = (reply.into(), method.access == Access::Read);
-    framed(
-        reply
-            .ready(etcd.budget(), etcd.consumer(), reads, PREFIX_BYTES)
-            .await?,
-    )
+    let ready = reply
+        .ready(etcd.budget(), etcd.consumer(), reads, PREFIX_BYTES)
+        .await?;
+    framed(match etcd.is_forwarded {
+        // A node of an older release holds each reply whole.
+        true => ready.within(etcd.whole_bytes_max(method.path))?,
+        false => ready,
+    })
 }
 
 fn framed(mut reply: Ready) -> Result<Response<Body>, Status> {

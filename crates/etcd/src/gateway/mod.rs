@@ -178,6 +178,7 @@ fn document(types: &Types, reply: Ready) -> Result<Response<Body>, Status> {
         first,
         rest,
         claim,
+        ..
     } = reply;
     let mut writer = types.writer(length);
     let first = held(writer.write(&first)?, claim.clone());
