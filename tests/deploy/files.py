@@ -63,7 +63,7 @@ class Sizes(unittest.TestCase):
         shipped = [(quota, memory), (compose["environment"]["DUI_QUOTA_BYTES"], compose["mem_limit"]),
                    (swarm["environment"]["DUI_QUOTA_BYTES"], swarm["deploy"]["resources"]["limits"]["memory"])]
         for quota, memory in shipped:
-            self.assertGreaterEqual(mib(memory), 4 * mib(quota) + 768)
+            self.assertGreaterEqual(mib(memory), 4 * mib(quota) + 816)
 
     def test_an_upgrade_sets_no_limit_on_a_release_that_runs_without_one(self):
         for size, is_limited in (("1Gi", True), ("20Gi", False)):

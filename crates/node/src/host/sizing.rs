@@ -36,7 +36,7 @@ impl Needs {
             quota_bytes.saturating_mul(QUOTAS_IN_MEMORY),
             (options.shared_bytes_max / 4).saturating_mul(5),
             options.tombstone_bytes_max.saturating_mul(2),
-            options.request_bytes_max,
+            (options.request_bytes_max / 4).saturating_mul(7),
         ];
         let is_deployed = options.data_dir.is_some() || options.ephemeral;
         (options.role == Role::Manager && is_deployed).then(|| Self {
