@@ -12,6 +12,7 @@ use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
 
+use prost::bytes::Bytes;
 use prost::encoding::{decode_varint, encode_varint};
 
 /// The memory overhead that is counted for each version, in addition to its own bytes. All
@@ -74,6 +75,11 @@ impl Record {
     /// The bytes of this record in a snapshot.
     pub(crate) fn bytes(&self) -> &[u8] {
         &self.0
+    }
+
+    /// The same as [`Self::bytes`], as an owned value. Nothing is copied.
+    pub(crate) fn into_bytes(self) -> Bytes {
+        Bytes::from_owner(self.0)
     }
 
     /// Number of bytes that this record needs in memory.

@@ -166,10 +166,7 @@ impl Iterator for Snapshot {
 
 fn records(list: &Sequence<Record>, sent: &mut usize, room: &mut usize) -> Vec<Bytes> {
     let records = items(list, sent, room, |record| record.bytes().len());
-    let records = records.iter();
-    records
-        .map(|record| Bytes::copy_from_slice(record.bytes()))
-        .collect()
+    records.into_iter().map(Record::into_bytes).collect()
 }
 
 /// Takes the next items of `list` for one part of a snapshot.

@@ -401,6 +401,8 @@ fn write_file(
             end += frame.len() as u64;
             if end - synced >= SYNC_BYTES {
                 file.sync()?;
+                // Only a restart reads the file. The next pieces can use the same pages of memory.
+                file.uncache(end);
                 synced = end;
                 leave_space(disk)?;
             }
