@@ -362,7 +362,9 @@ async fn a_client_logs_in_with_the_name_of_its_token() {
 async fn a_client_that_wants_a_leader_is_refused_if_none_is_elected() {
     let alone = TestNode::start("alone", &[], |options| options.expect = Some(3)).await;
     let request = Request::post("/etcdserverpb.KV/Range").header("hasleader", "true");
-    let request = request.body(Full::new(Bytes::new())).unwrap();
+    let request = request
+        .body(Full::new(Bytes::from_static(&[0; 5])))
+        .unwrap();
     let response = alone.etcd.grpc(request).await;
     assert_eq!(response.headers()["grpc-status"], "14");
     let request = Request::post("/v3/watch").header("Grpc-Metadata-hasleader", "true");
