@@ -9,7 +9,8 @@
 //!
 //! The Raft library purges no record that it is sending. So a follower behind a slow link could keep
 //! the leader's log at its limit, and all writes would wait. After a second, the leader stops
-//! sending these records, and the follower gets a snapshot.
+//! sending these records, and the follower gets a snapshot. It does the same if they need more
+//! memory than the state.
 //!
 //! If the disk has no space for a snapshot, the group keeps running, and the log grows. After a
 //! pause, the manager tries again to write the snapshot.
@@ -50,6 +51,8 @@ const SNAPSHOT_BYTES_MAX: u64 = 256 << 20;
 /// size of the snapshot.
 const KEPT_RECORDS: u64 = if IS_SIMULATED { 20 } else { 1_000 };
 const KEPT_BYTES: u64 = 16 << 20;
+/// A slow follower may always delay the purge of this many bytes.
+const OVERDUE_BYTES: u64 = 64 << 20;
 /// The time between two measurements of the disk.
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
 
@@ -141,8 +144,9 @@ pub(super) async fn run(
         tokio::select! {
             // Poll the branches in a fixed order, so that simulations are reproducible.
             biased;
-            () = &mut measuring, if log.has_disk() => {
-                if room.is_exceeded() {
+            () = &mut measuring, if log.has_disk() || log.purged().next_index() < first_kept => {
+                let overdue_max = room.state_bytes.max(OVERDUE_BYTES) as usize;
+                if room.is_exceeded() || log.exceeds(0..first_kept_before, overdue_max) {
                     peers.first_sent.store(first_kept_before, Ordering::Relaxed);
                 }
                 first_kept_before = first_kept;

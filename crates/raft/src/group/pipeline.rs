@@ -68,7 +68,7 @@ pub(super) async fn open<'a>(
 
 /// Sends the first request. Records travel only if the follower needs them and can use them.
 async fn begin(link: &Link, request: &Append) -> RpcResult<AppendEntriesResponse<Types>> {
-    check_kept(link, request)?;
+    check_kept(link, first_of(request))?;
     if let Some(shorter) = probes::without_old_records(request) {
         match ask(link, &shorter).await? {
             AppendEntriesResponse::Conflict => {}
@@ -92,16 +92,26 @@ async fn ask(link: &Link, request: &Append) -> RpcResult<AppendEntriesResponse<T
         }
     }
     let call = link.encode(request, false).await?;
-    let response = Transfer::new(link, patience).ask(call).await?;
-    link.handle_appended(request.vote, last_of(request), response)
+    let mut transfer = Transfer::new(link, patience);
+    transfer.push(call);
+    loop {
+        if let Some(response) = transfer.advance().await? {
+            return link.handle_appended(request.vote, last_of(request), response);
+        }
+        check_kept(link, first_of(request))?;
+    }
 }
 
-/// Fails if `compaction` waits to purge these records.
-fn check_kept(link: &Link, request: &Append) -> RpcResult<()> {
+fn first_of(request: &Append) -> Option<u64> {
+    request.entries.first().map(|entry| entry.log_id.index)
+}
+
+/// Fails if `compaction` waits to purge the record `first`.
+fn check_kept(link: &Link, first: Option<u64>) -> RpcResult<()> {
     let first_sent = link.network.peers.first_sent.load(Ordering::Relaxed);
-    match request.entries.first() {
-        Some(first) if first.log_id.index < first_sent => {
-            Err(unreachable("the disk needs the space of these records"))
+    match first {
+        Some(first) if first < first_sent => {
+            Err(unreachable("the leader needs the space of these records"))
         }
         _ => Ok(()),
     }
@@ -125,6 +135,7 @@ struct Pipeline<'a, S> {
 
 /// A request in flight.
 struct Sent {
+    first: Option<u64>,
     last: Option<LogId>,
     /// Whether openraft gets the response.
     is_awaited: bool,
@@ -139,6 +150,7 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<'_, S> {
             tokio::task::yield_now().await;
         }
         while self.requests.is_some() || !self.sent.is_empty() {
+            check_kept(self.link, self.sent.front().and_then(|sent| sent.first))?;
             let changed = log.changed();
             // If this manager is deposed, its log gets the commits of another leader.
             let commit = log
@@ -199,7 +211,7 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<'_, S> {
     }
 
     async fn handle_pulled(&mut self, request: Append) -> RpcResult<()> {
-        check_kept(self.link, &request)?;
+        check_kept(self.link, first_of(&request))?;
         self.commit = self.commit.max(request.leader_commit);
         if request.entries.is_empty() {
             // openraft can see a commit before it sees the records that made us pull. This request
@@ -217,7 +229,11 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<'_, S> {
         let call = self.link.encode(&request, !self.sent.is_empty()).await?;
         self.transfer.push(call);
         let last = last_of(&request);
-        self.sent.push_back(Sent { last, is_awaited });
+        self.sent.push_back(Sent {
+            first: first_of(&request),
+            last,
+            is_awaited,
+        });
         (self.last, self.told) = (last, self.commit);
         Ok(())
     }
