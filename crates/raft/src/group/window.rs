@@ -81,6 +81,11 @@ impl Window {
         }
         self.recent[0] = self.recent[0].min(delay);
         self.base = self.base.min(delay);
+        let recent = self.recent[0].min(self.recent[1]).saturating_sub(self.base);
+        if in_flight <= IDLE_BYTES && (QUEUE_MAX / 2..=QUEUE_MAX).contains(&recent) {
+            // The route has become a little longer: no queue, but enough to stop all growth.
+            self.base += recent;
+        }
         self.bytes = self.bytes();
         let is_needed = in_flight >= self.bytes / 4;
         if is_needed {
@@ -120,6 +125,17 @@ mod tests {
             tokio::time::advance(delay / 2).await;
             window.handle_response(bytes / 2, bytes, delay);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_window_grows_on_a_route_that_has_become_a_little_longer() {
+        let mut window = Window::default();
+        for delay_ms in [1, 30, 30] {
+            tokio::time::advance(PERIOD).await;
+            window.handle_response(100, 100, Duration::from_millis(delay_ms));
+        }
+        load(&mut window, 30, usize::MAX).await;
+        assert_eq!(window.bytes(), BYTES_MAX);
     }
 
     #[tokio::test(start_paused = true)]
