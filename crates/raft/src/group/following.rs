@@ -2,6 +2,8 @@
 
 use tokio::time::Instant;
 
+use crate::types::Vote;
+
 /// At this moment, the leader had this many records.
 type Mark = (Instant, u64);
 
@@ -15,6 +17,8 @@ pub(super) struct Following {
     pub(super) followed: Option<Instant>,
     /// Whether the check at the start is over.
     pub(super) is_checked: bool,
+    /// When a read last failed here, and under which leader. See `reads`.
+    pub(super) unread: Option<(Instant, Vote)>,
 }
 
 impl Following {
@@ -25,6 +29,7 @@ impl Following {
             latest: None,
             followed: None,
             is_checked: false,
+            unread: None,
         }
     }
 

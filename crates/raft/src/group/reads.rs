@@ -9,16 +9,21 @@
 //! three, the leader answers at once, and the read takes one round trip instead of two.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use dui_core::NodeId;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{ReadPolicy, ServerState};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::{Fitness, Group, GroupError};
 use crate::bugs::CopyBug;
+use crate::lock::lock;
 use crate::rpc::call::Question;
 use crate::types::{RaftId, Vote};
+
+/// After a failed read, the next ones go to the leader at once for this long.
+const FORWARD_FOR: Duration = Duration::from_secs(3);
 
 impl Group {
     /// Waits until this manager's copy has every record that was committed before this call.
@@ -36,6 +41,10 @@ impl Group {
         let Some(vote) = vote.filter(|_| self.fitness() == Fitness::Fit) else {
             return Err(GroupError::NotLeader(None));
         };
+        let unread = lock(&self.following).unread;
+        if unread.is_some_and(|(at, under)| under == vote && at.elapsed() < FORWARD_FOR) {
+            return Err(GroupError::NotLeader(None));
+        }
         let mut metrics = self.raft.server_metrics();
         let replaced = async {
             while metrics.borrow_watched().vote <= vote && metrics.changed().await.is_ok() {}
@@ -47,7 +56,10 @@ impl Group {
         };
         match reached {
             Ok(Some(())) => self.trusted(),
-            _ => Err(GroupError::NotLeader(None)),
+            _ => {
+                lock(&self.following).unread = Some((Instant::now(), vote));
+                Err(GroupError::NotLeader(None))
+            }
         }
     }
 
