@@ -330,11 +330,17 @@ impl StateMachine {
 
     /// Applies a record to a clone of the state, on another thread. Until then, readers get the
     /// state before the record, and wait for no lock.
-    async fn apply_large(&self, entry: Entry) -> io::Result<Outcome> {
+    async fn apply_large(&self, entry: Entry, is_awaited: bool) -> io::Result<Outcome> {
         let (effect, mut next) = (Effect::of(&entry), self.agreed.borrow().clone());
-        let (outcome, next) = off_the_runtime(move || Ok((next.take(entry), next))).await?;
+        let (outcome, next) = off_the_runtime(move || {
+            let mut outcome = next.take(entry);
+            // The response can list a million keys. A follower frees it here.
+            outcome.kv.take_if(|_| !is_awaited);
+            Ok((outcome, next))
+        })
+        .await?;
         self.agreed.send_if_modified(|agreed| {
-            free_later(std::mem::replace(agreed, next));
+            drop(Kept(std::mem::replace(agreed, next)));
             false
         });
         self.tell(effect);
@@ -384,7 +390,8 @@ impl RaftStateMachine<Types> for StateMachine {
             if let Some(large) =
                 batch.pop_front_if(|next| self.is_large(next) && outcomes.is_empty())
             {
-                outcomes.push(self.apply_large(large).await?);
+                let is_awaited = matches!(responders.as_slice(), [Some(_), ..]);
+                outcomes.push(self.apply_large(large, is_awaited).await?);
             }
             for (outcome, responder) in outcomes.into_iter().zip(&mut responders) {
                 if let Some(responder) = responder {
@@ -418,7 +425,7 @@ impl RaftStateMachine<Types> for StateMachine {
         off_the_runtime(move || save(&snapshots, &saved)).await?;
         let before = self.agreed.send_replace(installed);
         self.tell(Effect::Visible);
-        free_later(before);
+        drop(Kept(before));
         Ok(())
     }
 
@@ -494,12 +501,19 @@ pub(crate) async fn free(state: Agreed) {
     let _ = spawn_blocking(|| drop(state)).await;
 }
 
-/// Frees a state that readers may still hold.
-fn free_later(state: Agreed) {
-    tokio::spawn(async move {
-        tokio::time::sleep(REPLACED_KEPT).await;
-        free(state).await;
-    });
+/// A state that readers may hold too. A while after this is dropped, another thread frees it.
+pub(crate) struct Kept(pub(crate) Agreed);
+
+impl Drop for Kept {
+    fn drop(&mut self) {
+        let state = std::mem::take(&mut self.0);
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            runtime.spawn(async move {
+                tokio::time::sleep(REPLACED_KEPT).await;
+                free(state).await;
+            });
+        }
+    }
 }
 
 /// The fields of a snapshot that are not part of the [`State`].

@@ -24,7 +24,7 @@ use super::pipeline;
 use super::snapshot::DISPUTED;
 use super::transport::Lane;
 use crate::rpc::{Request, Response};
-use crate::state_machine::{Snapshot, SnapshotData, pieces};
+use crate::state_machine::{Kept, Snapshot, SnapshotData, pieces};
 use crate::types::{RaftId, Types, Vote};
 
 /// The stream of responses to a stream of append requests.
@@ -99,9 +99,8 @@ impl RaftNetworkV2<Types> for Link {
         }
         let version = state.state.version();
         let pieces = Box::new(pieces(&state));
-        // After this `drop`, only `pieces` holds this copy of the state. So the copy is freed on
-        // the thread that encodes the last piece.
-        drop(state);
+        // However the transfer ends, the event loop must not be the one that frees this state.
+        let _kept = Kept(state);
         let sent = self.send_snapshot(vote, snapshot.meta, version, pieces, &option);
         tokio::select! {
             // Poll the branches in a fixed order, so that simulations are reproducible.
