@@ -34,6 +34,13 @@ fn trials_with_rare_faults_end_well() {
     }
 }
 
+/// The disk fails between a sync and the note of the log's end. Then the synced frame is damaged.
+#[test]
+fn a_record_is_not_acknowledged_if_the_end_of_the_log_cannot_be_noted() {
+    let broken = play(1_616, None).broken;
+    assert!(broken.is_empty(), "{broken:?}");
+}
+
 #[test]
 fn two_runs_with_one_seed_are_the_same() {
     let (first, again) = (play(1, None), play(1, None));

@@ -11,14 +11,14 @@
 
 use std::io::{self, Read};
 
-use dui_disk::{Disk, DiskFile};
+use dui_disk::{Disk, DiskFile, is_full};
 
 pub(super) const NAME: &str = "end";
 
 /// A place in the log: the number of a file, and an offset in it.
 pub(super) type Place = (u64, u64);
 
-/// The open note. The log works without it, so errors are left for the log's own writes to report.
+/// The open note. The log works without it if it cannot be created, or finds no space.
 #[derive(Debug)]
 pub(super) struct End(Option<Box<dyn DiskFile>>);
 
@@ -48,9 +48,14 @@ impl End {
         Self(disk.create(NAME).ok())
     }
 
-    pub(super) fn note(&mut self, place: Place) {
-        if let Some(file) = &mut self.0 {
-            let _ = file.write_at(encode(place).as_flattened(), 0);
+    /// After an error, the frame must not be acknowledged: its loss would pass for a crash.
+    pub(super) fn note(&mut self, place: Place) -> io::Result<()> {
+        let Some(file) = &mut self.0 else {
+            return Ok(());
+        };
+        match file.write_at(encode(place).as_flattened(), 0) {
+            Err(error) if is_full(&error) => Ok(()),
+            written => written,
         }
     }
 

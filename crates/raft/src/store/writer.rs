@@ -187,7 +187,8 @@ impl Writer {
         // The binaries of format 1 move frames when they open the log, so a note would mislead.
         if !shared.format.is_first() {
             self.end
-                .note((self.file.header.number, self.file.appender.end()));
+                .note((self.file.header.number, self.file.appender.end()))
+                .map_err(|error| ("writing failed", error))?;
         }
         let bytes = self.file.appender.end() - before;
         shared.note_written(frame.records, bytes, began.elapsed());
