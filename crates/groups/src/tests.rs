@@ -42,6 +42,12 @@ fn a_record_is_not_acknowledged_if_the_end_of_the_log_cannot_be_noted() {
 }
 
 #[test]
+fn a_manager_gets_ready_if_it_becomes_the_only_voter_during_its_first_check() {
+    let broken = play(1_925, None).broken;
+    assert!(broken.is_empty(), "{broken:?}");
+}
+
+#[test]
 fn two_runs_with_one_seed_are_the_same() {
     let (first, again) = (play(1, None), play(1, None));
     let mut both = first.story.iter().zip(&again.story);

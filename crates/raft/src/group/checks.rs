@@ -67,8 +67,9 @@ impl Group {
     /// Only a leader runs this.
     pub(super) async fn check_periodically(&self) {
         loop {
-            let _ = timeout(self.check_interval(), self.network.checks.wanted.notified()).await;
-            if !self.others().is_empty() {
+            let wanted =
+                timeout(self.check_interval(), self.network.checks.wanted.notified()).await;
+            if wanted.is_ok() || !self.others().is_empty() {
                 self.write_barrier().await;
             }
         }
