@@ -30,8 +30,8 @@ pub(crate) fn strike(world: &World, id: NodeId, disk: &Memory) {
     let used = bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0);
     let at = world.below(used as u64 + 1) as usize;
     let (what, done) = match world.below(5) {
-        // A log that nothing was appended to leaves no trace. A node then takes a new id.
-        0 if names.len() > 1 || !disk.contents("end").is_empty() => (
+        // A log without a note of its end leaves no trace. A node then takes a new id.
+        0 if names.len() > 1 || has_end(disk) => (
             "removed",
             disk.remove(name).and_then(|()| disk.sync_names()),
         ),
@@ -43,6 +43,10 @@ pub(crate) fn strike(world: &World, id: NodeId, disk: &Memory) {
     };
     done.expect("no failure of this disk is planned yet");
     world.tell(&format!("{name} of {} is {what}", id.0));
+}
+
+fn has_end(disk: &Memory) -> bool {
+    disk.names().contains(&"end".into()) && !disk.contents("end").is_empty()
 }
 
 /// Waits for a barrier, and replaces the files. The disk may fail on the way.

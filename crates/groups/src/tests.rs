@@ -34,13 +34,6 @@ fn trials_with_rare_faults_end_well() {
     }
 }
 
-/// The disk fails between a sync and the note of the log's end. Then the synced frame is damaged.
-#[test]
-fn a_record_is_not_acknowledged_if_the_end_of_the_log_cannot_be_noted() {
-    let broken = play(1_616, None).broken;
-    assert!(broken.is_empty(), "{broken:?}");
-}
-
 #[test]
 fn a_manager_gets_ready_if_it_becomes_the_only_voter_during_its_first_check() {
     let broken = play(1_925, None).broken;

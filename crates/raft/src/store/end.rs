@@ -2,8 +2,8 @@
 //!
 //! A log that has lost its tail looks like a log after a crash. So the writer notes the end of the
 //! log here after each sync, before it acknowledges anything. The note itself is synced only when
-//! the store closes. It is exact after a stop or a killed process. After a power failure it may be
-//! old or unreadable, but it never claims more than was durable.
+//! the store opens or closes. It is exact after a stop or a killed process. After a power failure it
+//! may be old or unreadable, but it never claims more than was durable.
 //!
 //! ```text
 //!   number of the newest file 8 · offset in it 8 · check 8
@@ -11,16 +11,16 @@
 
 use std::io::{self, Read};
 
-use dui_disk::{Disk, DiskFile, is_full};
+use dui_disk::{Disk, DiskFile, put};
 
 pub(super) const NAME: &str = "end";
 
 /// A place in the log: the number of a file, and an offset in it.
 pub(super) type Place = (u64, u64);
 
-/// The open note. The log works without it if it cannot be created, or finds no space.
+/// The open note.
 #[derive(Debug)]
-pub(super) struct End(Option<Box<dyn DiskFile>>);
+pub(super) struct End(Box<dyn DiskFile>);
 
 impl End {
     /// The place up to which the log was durable, if that is known.
@@ -44,25 +44,25 @@ impl End {
         Ok((encode(place) == words).then_some(place))
     }
 
-    pub(super) fn create(disk: &dyn Disk) -> Self {
-        Self(disk.create(NAME).ok())
+    /// Replaces the note in one step, so a start that fails loses no knowledge. The new note takes
+    /// its space now, so later ones fit on a full disk. `place` must be durable.
+    pub(super) fn create(disk: &dyn Disk, place: Option<Place>) -> io::Result<Self> {
+        let note = place.map(encode);
+        put(
+            disk,
+            NAME,
+            note.as_ref().map_or(&[], |it| it.as_flattened()),
+        )
+        .map(Self)
     }
 
     /// After an error, the frame must not be acknowledged: its loss would pass for a crash.
     pub(super) fn note(&mut self, place: Place) -> io::Result<()> {
-        let Some(file) = &mut self.0 else {
-            return Ok(());
-        };
-        match file.write_at(encode(place).as_flattened(), 0) {
-            Err(error) if is_full(&error) => Ok(()),
-            written => written,
-        }
+        self.0.write_at(encode(place).as_flattened(), 0)
     }
 
     pub(super) fn sync(&mut self) {
-        if let Some(file) = &mut self.0 {
-            let _ = file.sync();
-        }
+        let _ = self.0.sync();
     }
 }
 

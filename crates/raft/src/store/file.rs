@@ -26,6 +26,7 @@ use dui_disk::{
 };
 use dui_managers::version::ClusterVersion;
 
+use super::end::Place;
 use super::format::StoreFormat;
 
 /// The format of a log file. In version 1, the whole log was one file of the kind [`WHOLE`].
@@ -67,6 +68,12 @@ pub(super) struct Newest {
 }
 
 impl Newest {
+    /// Where the synced frames end. `None` in format 1, whose binaries move frames when they open
+    /// the log, so that a note of the end would mislead.
+    pub(super) fn end(&self) -> Option<Place> {
+        (self.version > ClusterVersion::FIRST.0).then(|| (self.header.number, self.appender.end()))
+    }
+
     /// Brings the header up to the format of the store. It is durable with the next frame.
     pub(super) fn follow(&mut self, format: &StoreFormat) -> io::Result<()> {
         let format = format.of_file(FORMAT);

@@ -208,7 +208,9 @@ fn write_anew(
 /// # Errors
 /// An error of the disk.
 pub fn remove_unfinished(disk: &dyn Disk) -> io::Result<usize> {
-    let is_own = |name: &str| file::number_of(name).is_some() || snapshots::is_own(name);
+    let is_own = |name: &str| {
+        file::number_of(name).is_some() || snapshots::is_own(name) || name == end::NAME
+    };
     dui_disk::remove_unfinished(disk, is_own)
 }
 
@@ -283,13 +285,13 @@ fn go_on(
         // may have been busy only for a moment, which often happens when a machine starts.
         sync = sync.min(measure()?);
     }
-    let end = End::create(&*disk);
     // Rewrite the newest file. `publish` also syncs the directory, because an earlier crash may
     // have left a rename that is not durable yet. Without this sync, a later crash could undo the
     // rename.
     let newest = Prepared::write(&*disk, &log.format, log.kind, log.number, &log.bodies);
     let newest = newest.and_then(|prepared| prepared.publish(&*disk));
     let newest = newest.map_err(failed)?;
+    let end = End::create(&*disk, newest.end()).map_err(failed)?;
     let needed = log.number - log.older.len() as u64..=log.number;
     let is_useless = |name: &str| match file::number_of(name) {
         Some(number) => !needed.contains(&number),

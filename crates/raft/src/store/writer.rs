@@ -184,10 +184,9 @@ impl Writer {
             .sync()
             .map_err(|error| ("a sync failed", error))?;
         self.check()?;
-        // The binaries of format 1 move frames when they open the log, so a note would mislead.
-        if !shared.format.is_first() {
+        if let Some(place) = self.file.end() {
             self.end
-                .note((self.file.header.number, self.file.appender.end()))
+                .note(place)
                 .map_err(|error| ("writing failed", error))?;
         }
         let bytes = self.file.appender.end() - before;

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use dui_disk::Disk;
 use dui_disk::memory::Memory;
+use openraft::storage::RaftLogStorage;
 use proptest::prelude::*;
 
 use super::{
-    Snapshots, StoreError, block_on, closed, contents, live, load, open, open_with, story,
+    Snapshots, StoreError, block_on, closed, contents, live, load, open, open_with, story, vote,
 };
 
 proptest! {
@@ -65,6 +66,67 @@ proptest! {
             }
         }
     }
+}
+
+/// The disk after `kill -9`, which loses no write.
+fn killed(disk: &Memory) -> Memory {
+    disk.after_crash(|choices| choices - 1)
+}
+
+fn notices_damage_to_the_last_frame(disk: &Memory) -> bool {
+    let disk = killed(disk);
+    disk.rot("log-0000000001", |bytes| {
+        let last = bytes.iter().rposition(|byte| *byte != 0).unwrap();
+        bytes[last] ^= 0x80;
+    });
+    matches!(open(&disk), Err(StoreError::Damaged { .. }))
+}
+
+/// Opens a log that ends with a vote, and tries another vote. `trouble` makes the disk fail.
+/// Returns whether that vote was acknowledged.
+fn vote_after_start(trouble: impl FnOnce(&Memory)) -> (bool, Memory) {
+    block_on(async {
+        let disk = Memory::default();
+        let mut log = open(&disk).unwrap().log;
+        log.save_vote(&vote(1)).await.unwrap();
+        let disk = killed(&disk);
+        trouble(&disk);
+        let Ok(mut opened) = open(&disk) else {
+            return (false, disk);
+        };
+        (opened.log.save_vote(&vote(2)).await.is_ok(), killed(&disk))
+    })
+}
+
+#[test]
+fn a_start_that_fails_at_any_call_does_not_forget_the_end_of_the_log() {
+    for calls in 0.. {
+        let (has_voted, disk) = vote_after_start(|disk| disk.crash_after(Some(calls)));
+        let mut log = open(&killed(&disk)).unwrap().log;
+        // A frame that was written, but never acknowledged, may be lost.
+        if has_voted || block_on(contents(&mut log)).vote == Some(vote(1)) {
+            assert!(notices_damage_to_the_last_frame(&disk), "call {calls}");
+        }
+        if has_voted {
+            break;
+        }
+    }
+}
+
+#[test]
+fn no_vote_is_acknowledged_without_space_to_note_the_end_of_the_log() {
+    let mut acknowledged = 0;
+    for room in 0..200 {
+        let disk = Memory::default();
+        disk.room(Some(room));
+        if let Ok(mut opened) = open(&disk)
+            && block_on(opened.log.save_vote(&vote(1))).is_ok()
+        {
+            assert!(notices_damage_to_the_last_frame(&disk), "{room} bytes");
+            acknowledged += 1;
+        }
+    }
+    assert!((1..200).contains(&acknowledged));
 }
 
 fn save(disk: &Memory) {
