@@ -295,8 +295,10 @@ impl DiskFile for File {
     #[cfg(target_os = "linux")]
     fn uncache(&mut self, end: u64) {
         use rustix::fs::{Advice, fadvise};
-        // Skip the call if `end` is 0. For `fadvise`, a length of 0 means the whole file.
-        if let Some(length) = std::num::NonZeroU64::new(end) {
+        const PAGE_BYTES_MAX: u64 = 64 << 10;
+        // Keep the last page, or the next write would have to read it from the disk. Skip the call
+        // if no other page is left: for `fadvise`, a length of 0 means the whole file.
+        if let Some(length) = std::num::NonZeroU64::new(end - end % PAGE_BYTES_MAX) {
             // Ignore errors. If the call fails, the bytes stay in the page cache, which
             // is harmless.
             let _ = fadvise(&*self, 0, Some(length), Advice::DontNeed);

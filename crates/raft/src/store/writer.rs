@@ -29,6 +29,9 @@ const SEALED_BYTES: usize = 1 << 20;
 /// value of `FILES` is a compromise. The writer checks after each sync that all files exist, so
 /// there must be few files. The newest file is rewritten at startup, so each file must be small.
 const FILES: u64 = 8;
+/// Only a restart reads the files. So they leave the page cache in steps of this size, and later
+/// frames can use the same pages of memory.
+const CACHED_BYTES: u64 = 1 << 20;
 /// The writer checks that its files exist. If this check fails, the writer pauses this long before
 /// it checks again.
 const CHECK_AGAIN: Duration = Duration::from_millis(100);
@@ -127,6 +130,9 @@ impl Writer {
                 return give_up(shared, rest, &failed);
             }
             frame.complete(None);
+        }
+        if self.file.appender.end() / CACHED_BYTES > end / CACHED_BYTES {
+            self.file.appender.uncache();
         }
         if let Some(held) = work.next_file
             && let Err(failed) = self.begin_next(&held, shared)

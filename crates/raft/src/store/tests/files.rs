@@ -22,6 +22,15 @@ use crate::state_machine::StateMachine;
 use crate::types::{Entry, raise_to};
 
 #[test]
+fn a_long_log_does_not_fill_the_page_cache() {
+    let disk = Memory::default();
+    let mut log = open_with(&disk, u64::MAX).unwrap().log;
+    block_on(live(&mut log, &vec![Step::Append(1, 300_000); 20]));
+    log.close();
+    assert!(disk.used() > 5 << 20 && disk.cached() < 1 << 20);
+}
+
+#[test]
 fn other_tasks_and_the_writer_go_on_while_purged_entries_are_freed() {
     for mut log in [
         open(&Memory::default()).unwrap().log,
