@@ -33,18 +33,29 @@ pub fn frame(salt: u128, place: u64, body: &[u8]) -> Vec<u8> {
 /// The same as [`frame`], for a body in pieces.
 pub(crate) fn frame_of(salt: u128, place: u64, pieces: &[&[u8]]) -> Vec<u8> {
     let length: usize = pieces.iter().map(|piece| piece.len()).sum();
-    assert!(
-        (1..=BODY_BYTES_MAX).contains(&length),
-        "the caller splits data into bodies that fit a frame: {length}"
-    );
     let mut bytes = Vec::with_capacity(HEAD_BYTES + length);
     bytes.resize(HEAD_BYTES, 0);
     for piece in pieces {
         bytes.extend_from_slice(piece);
     }
     let (head, body) = bytes.split_at_mut(HEAD_BYTES);
-    head.copy_from_slice(&Head::of(salt, place, body).encode());
+    head.copy_from_slice(&frame_head(salt, place, body));
     bytes
+}
+
+/// The bytes that [`frame`] puts before `body`. With these, a large body is written without a copy.
+/// That copy would move the bytes by 16 within their pages, which is 15 times slower than other
+/// copies on AMD's Zen 3.
+///
+/// # Panics
+/// In the same cases as [`frame`].
+pub fn frame_head(salt: u128, place: u64, body: &[u8]) -> [u8; HEAD_BYTES] {
+    let length = body.len();
+    assert!(
+        (1..=BODY_BYTES_MAX).contains(&length),
+        "the caller splits data into bodies that fit a frame: {length}"
+    );
+    Head::of(salt, place, body).encode()
 }
 
 /// The body of the frame at the start of these bytes; `None` if there is no valid

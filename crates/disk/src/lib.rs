@@ -30,7 +30,7 @@ pub use directory::{
     Disk, DiskFile, FILES_REMEDY, Reader, SPARE_BYTES, UNFINISHED, give_name, is_full,
     is_out_of_files, leave_space, prepare, put, read_whole, remove_unfinished, unfinished,
 };
-pub use frame::{BODY_BYTES_MAX, FRAME_BYTES_MAX, frame};
+pub use frame::{BODY_BYTES_MAX, FRAME_BYTES_MAX, frame, frame_head};
 pub use header::{Format, HEADER_BYTES, Header, Wrong};
 pub use limited::limited;
 pub use missing::Missing;

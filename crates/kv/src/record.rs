@@ -9,11 +9,11 @@
 //! each version is in memory only once. The record of a deletion has only the key and the revision.
 
 use std::borrow::Cow;
-use std::fmt;
 use std::sync::Arc;
+use std::{fmt, iter};
 
-use prost::bytes::Bytes;
-use prost::encoding::{decode_varint, encode_varint};
+use prost::bytes::{BufMut, Bytes};
+use prost::encoding::{decode_varint, encode_varint, encoded_len_varint};
 
 /// The memory overhead that is counted for each version, in addition to its own bytes. All
 /// managers must count the same number of bytes, so this number never changes.
@@ -58,11 +58,13 @@ pub(crate) type Place = (i64, u64);
 impl Record {
     /// Creates a record. `number` is the index of the change within its transaction.
     pub(crate) fn new(number: u64, version: KeyValue<'_>) -> Self {
-        let length = version.key.len() + version.value.len() + NUMBERS_BYTES_MAX;
-        let mut bytes = Vec::with_capacity(length);
-        encode_varint(number, &mut bytes);
-        version.encode(&mut bytes);
-        Self(bytes.into())
+        let length = encoded_len_varint(number) + version.encoded_len();
+        // Written in place, because an `Arc` cannot take over the memory of a `Vec`.
+        let mut bytes: Arc<[u8]> = iter::repeat_n(0, length).collect();
+        let mut out = Arc::make_mut(&mut bytes);
+        encode_varint(number, &mut out);
+        version.encode(&mut out);
+        Self(bytes)
     }
 
     /// Reads a record of a snapshot. Returns `None` if the bytes are not a valid record.
@@ -155,28 +157,34 @@ impl fmt::Debug for Record {
 }
 
 impl KeyValue<'_> {
-    /// Encodes the message `KeyValue` as etcd does. The fields are in order, and fields
-    /// that are 0 or empty are omitted.
-    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
-        let text = |field, bytes: &[u8], out: &mut Vec<u8>| {
-            out.push(field);
-            encode_varint(bytes.len() as u64, out);
-            out.extend_from_slice(bytes);
-        };
-        let number = |field, number: i64, out: &mut Vec<u8>| {
-            if number != 0 {
-                out.push(field);
-                encode_varint(number as u64, out);
-            }
-        };
-        text(KEY, self.key, out);
-        number(CREATE_REVISION, self.create_revision, out);
-        number(MOD_REVISION, self.mod_revision, out);
-        number(VERSION, self.version, out);
-        if !self.value.is_empty() {
-            text(VALUE, self.value, out);
+    /// Encodes the message `KeyValue`.
+    pub(crate) fn encode(&self, out: &mut impl BufMut) {
+        for (tag, number, bytes) in self.on_the_wire() {
+            out.put_u8(tag);
+            encode_varint(number, out);
+            out.put_slice(bytes);
         }
-        number(LEASE, self.lease, out);
+    }
+
+    fn encoded_len(&self) -> usize {
+        let fields = self.on_the_wire();
+        let lengths = fields.map(|(_, number, bytes)| 1 + encoded_len_varint(number) + bytes.len());
+        lengths.sum()
+    }
+
+    /// The fields as etcd writes them: in order, and without those that are 0 or empty. Each is a
+    /// tag, a number or length, and the bytes that follow.
+    fn on_the_wire(&self) -> impl Iterator<Item = (u8, u64, &[u8])> {
+        let fields = [
+            (KEY, self.key.len() as u64, self.key),
+            (CREATE_REVISION, self.create_revision as u64, &[]),
+            (MOD_REVISION, self.mod_revision as u64, &[]),
+            (VERSION, self.version as u64, &[]),
+            (VALUE, self.value.len() as u64, self.value),
+            (LEASE, self.lease as u64, &[]),
+        ];
+        let is_written = |(tag, number, _): &(u8, u64, &[u8])| *number != 0 || *tag == KEY;
+        fields.into_iter().filter(is_written)
     }
 }
 

@@ -5,10 +5,12 @@
 //! interrupted transfer can continue at the offset [`Loading::place`]. The receiver also
 //! uses the offset to detect duplicate parts.
 
+use std::iter;
 use std::sync::Arc;
 
 use prost::Message;
 use prost::bytes::Bytes;
+use prost::encoding::message;
 
 use super::Store;
 use crate::answers::{Answer, Answers};
@@ -137,6 +139,23 @@ impl Iterator for Snapshot {
     type Item = Vec<u8>;
 
     fn next(&mut self) -> Option<Vec<u8>> {
+        self.next_part().map(|part| part.encode_to_vec())
+    }
+}
+
+impl Snapshot {
+    /// Returns each part as the field `tag` of an outer Protobuf message. Unlike wrapping the parts
+    /// afterwards, this copies the entries only once.
+    pub fn in_field(mut self, tag: u32) -> impl Iterator<Item = Vec<u8>> {
+        iter::from_fn(move || {
+            let part = self.next_part()?;
+            let mut field = Vec::with_capacity(message::encoded_len(tag, &part));
+            message::encode(tag, &part, &mut field);
+            Some(field)
+        })
+    }
+
+    fn next_part(&mut self) -> Option<Part> {
         let store = &self.store;
         let head = (self.place == 0).then(|| store.head());
         // `self.place` is the number of items sent so far, including the `Head`. Subtract 1,
@@ -160,7 +179,7 @@ impl Iterator for Snapshot {
         };
         let count = part.items();
         self.place += count;
-        (count > 0).then(|| part.encode_to_vec())
+        (count > 0).then_some(part)
     }
 }
 

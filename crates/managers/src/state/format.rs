@@ -405,17 +405,10 @@ impl State {
     /// Returns the same bytes as [`Self::encode`], split into pieces. The consistent entries are
     /// encoded lazily, one piece at a time.
     pub fn pieces(&self) -> impl Iterator<Item = Vec<u8>> + Send + use<> {
-        let parts = self
-            .has_kv()
-            .then(|| self.kv.snapshot())
-            .into_iter()
-            .flatten();
-        let parts = parts.map(|part| proto::State {
-            kv: vec![part],
-            ..proto::State::default()
-        });
-        let pieces = iter::once(self.without_kv()).chain(parts);
-        pieces.map(|piece| piece.encode_to_vec())
+        /// The tag of `proto::State::kv`.
+        const KV: u32 = 21;
+        let parts = self.has_kv().then(|| self.kv.snapshot().in_field(KV));
+        iter::once(self.without_kv().encode_to_vec()).chain(parts.into_iter().flatten())
     }
 
     fn without_kv(&self) -> proto::State {

@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use dui_disk::{
-    Disk, Format, Frames, HEADER_BYTES, Header, ReadError, Reader, SPARE_BYTES, Wrong, frame,
+    Disk, Format, Frames, HEADER_BYTES, Header, ReadError, Reader, SPARE_BYTES, Wrong, frame_head,
     is_full, leave_space, unfinished,
 };
 use dui_managers::version::ClusterVersion;
@@ -396,9 +396,10 @@ fn write_file(
     let mut synced = end;
     for piece in pieces {
         for body in piece?.chunks(FRAME_BYTES) {
-            let frame = frame(salt, end, body);
-            file.write_at(&frame, end)?;
-            end += frame.len() as u64;
+            for bytes in [&frame_head(salt, end, body), body] {
+                file.write_at(bytes, end)?;
+                end += bytes.len() as u64;
+            }
             if end - synced >= SYNC_BYTES {
                 file.sync()?;
                 // Only a restart reads the file. The next pieces can use the same pages of memory.
