@@ -18,6 +18,8 @@ const WIDTH: usize = 32;
 /// The threshold for merging tree nodes. If a node has at most this many items, it is merged with a
 /// neighbour that has enough room.
 const FEW: usize = WIDTH / 4;
+/// The length of a jump in [`search`]: about the square root of `WIDTH`.
+const STRIDE: usize = 6;
 
 /// A list whose copies share their items.
 #[derive(Clone, Debug)]
@@ -84,9 +86,9 @@ impl<T: Clone> Sequence<T> {
         let mut place = 0;
         loop {
             match node {
-                Node::Leaf(items) => return place + items.partition_point(&is_before),
+                Node::Leaf(items) => return place + search(items, &is_before),
                 Node::Inner(children) => {
-                    let behind = children.partition_point(|child| is_before(&child.first));
+                    let behind = search(children, |child| is_before(&child.first));
                     let at = behind.saturating_sub(1);
                     place += children[..at].iter().map(|child| child.len).sum::<usize>();
                     node = children[at].node.as_ref();
@@ -251,6 +253,17 @@ impl<T: Clone> Child<T> {
             node: Arc::new(node),
         }
     }
+}
+
+/// The same as `slice::partition_point`, for the items of a node.
+///
+/// Each comparison reads a record that is rarely in the cache. A binary search waits for five such
+/// reads in turn. This search jumps and then walks, so the processor can begin the next reads early.
+fn search<U>(items: &[U], is_before: impl Fn(&U) -> bool) -> usize {
+    let last_of_each = items.iter().skip(STRIDE - 1).step_by(STRIDE);
+    let passed = STRIDE * last_of_each.take_while(|item| is_before(item)).count();
+    let rest = items[passed..].iter().take(STRIDE - 1);
+    passed + rest.take_while(|item| is_before(item)).count()
 }
 
 /// Returns the index of the child that contains the item at index `place`. Changes `place`
