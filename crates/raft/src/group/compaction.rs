@@ -42,8 +42,9 @@ use crate::store::Opened;
 /// lower record limit.
 const SNAPSHOT_RECORDS: u64 = if IS_SIMULATED { 100 } else { 4_096 };
 const SNAPSHOT_BYTES: u64 = 16 << 20;
-/// A few large records are quick to apply again. So the threshold in bytes grows with the last
-/// snapshot, up to this size.
+/// A few large records are quick to apply again, and the disk limits how many arrive in a second. So
+/// the threshold in bytes is this many times the last snapshot, up to `SNAPSHOT_BYTES_MAX`.
+const LOG_PER_SNAPSHOT: u64 = 4;
 const SNAPSHOT_BYTES_MAX: u64 = 256 << 20;
 /// Limits for the old records that stay in the log after a snapshot: their number, and their total
 /// size in bytes. A manager that was offline briefly can catch up from these records, and needs no
@@ -168,7 +169,7 @@ pub(super) async fn run(
 /// Whether to make a new snapshot. `records` and `bytes` are the number and the size of the
 /// records after the last snapshot. `last` is the size of that snapshot.
 fn is_due(records: u64, bytes: u64, last: u64) -> bool {
-    let enough_bytes = last.clamp(SNAPSHOT_BYTES, SNAPSHOT_BYTES_MAX);
+    let enough_bytes = (LOG_PER_SNAPSHOT * last).clamp(SNAPSHOT_BYTES, SNAPSHOT_BYTES_MAX);
     bytes >= last / 2 && (records >= SNAPSHOT_RECORDS || bytes >= enough_bytes)
 }
 
@@ -185,8 +186,9 @@ mod tests {
         assert!(!is_due(SNAPSHOT_RECORDS, 500_000, large));
         assert!(!is_due(50_000, SNAPSHOT_BYTES, large));
         assert!(is_due(50_000, large / 2, large));
-        assert!(!is_due(50, large / 2, large));
-        assert!(is_due(50, large, large));
+        assert!(!is_due(50, 3 * large, large));
+        assert!(is_due(50, 4 * large, large));
+        assert!(is_due(500, SNAPSHOT_BYTES_MAX, 10 * large));
     }
 
     #[test]
