@@ -31,6 +31,8 @@ KEYS, LEASED_KEYS = verdict.scaled(1_000_000), verdict.scaled(500_000)
 RANGE_MB, SLOW_MB = verdict.scaled(500), verdict.scaled(40)
 LEASES = verdict.scaled(10_000)
 SECRETS_MB, STARTS = 55, verdict.scaled(8)
+# A sample that meets a snapshot is much slower than one that does not. Three would be a matter of chance.
+LARGE_PUT_SAMPLES = 9
 # The prefix fill/ in base64.
 FILLED = {"key": "ZmlsbC8=", "range_end": "ZmlsbDA="}
 
@@ -76,7 +78,7 @@ def round_trips(store: Rival) -> Findings:
 
 def large_puts(store: Rival) -> Findings:
     runs = [store.load("put", verdict.scaled(1_000), store.leader(), clients=16, connections=16, size=64 << 10)
-            for _ in range(3)]
+            for _ in range(LARGE_PUT_SAMPLES)]
     yield Finding("puts of 64 KiB, 16 clients", "/s", [told["calls"] / told["seconds"] for told in runs])
 
 
