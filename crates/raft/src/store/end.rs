@@ -44,8 +44,8 @@ impl End {
         Ok((encode(place) == words).then_some(place))
     }
 
-    /// Replaces the note in one step, so a start that fails loses no knowledge. The new note takes
-    /// its space now, so later ones fit on a full disk. `place` must be durable.
+    /// Replaces the note in one step, so a start that fails loses no knowledge. `place` must be
+    /// durable.
     pub(super) fn create(disk: &dyn Disk, place: Option<Place>) -> io::Result<Self> {
         let note = place.map(encode);
         put(

@@ -291,7 +291,6 @@ fn go_on(
     let newest = Prepared::write(&*disk, &log.format, log.kind, log.number, &log.bodies);
     let newest = newest.and_then(|prepared| prepared.publish(&*disk));
     let newest = newest.map_err(failed)?;
-    let end = End::create(&*disk, newest.end()).map_err(failed)?;
     let needed = log.number - log.older.len() as u64..=log.number;
     let is_useless = |name: &str| match file::number_of(name) {
         Some(number) => !needed.contains(&number),
@@ -300,6 +299,7 @@ fn go_on(
     for name in names.iter().filter(|name| is_useless(name)) {
         disk.remove(name).map_err(failed)?;
     }
+    let end = End::create(&*disk, newest.end()).map_err(failed)?;
 
     let snapshots = Snapshots::on(Arc::clone(&disk), dir).in_format(log.format.clone());
     let writer = Writer::new(Arc::clone(&disk), log.older, newest, end, file_bytes_min);
