@@ -43,7 +43,8 @@ use crate::store::Opened;
 const SNAPSHOT_RECORDS: u64 = if IS_SIMULATED { 100 } else { 4_096 };
 const SNAPSHOT_BYTES: u64 = 16 << 20;
 /// A few large records are quick to apply again, and the disk limits how many arrive in a second. So
-/// the threshold in bytes is this many times the last snapshot, up to `SNAPSHOT_BYTES_MAX`.
+/// the threshold in bytes is this many times the last snapshot, up to the quota and to
+/// `SNAPSHOT_BYTES_MAX`.
 const LOG_PER_SNAPSHOT: u64 = 4;
 const SNAPSHOT_BYTES_MAX: u64 = 256 << 20;
 /// Limits for the old records that stay in the log after a snapshot: their number, and their total
@@ -115,7 +116,9 @@ pub(super) async fn run(
         let freed = bytes + state_bytes.saturating_sub(room.state_bytes);
         let is_tight = room.is_exceeded() || freed >= room.log_bytes_max() / 2;
         let makes_room = is_tight && room.holds_snapshot();
-        if may_ask && records > 0 && (makes_room || is_due(records, bytes, snapshots.bytes())) {
+        let quota = agreed.borrow().state.kv().quota_bytes();
+        let is_due = is_due(records, bytes, snapshots.bytes(), quota);
+        if may_ask && records > 0 && (makes_room || is_due) {
             asked = Some(Asked {
                 next: applied,
                 appended: appended + bytes,
@@ -168,8 +171,10 @@ pub(super) async fn run(
 
 /// Whether to make a new snapshot. `records` and `bytes` are the number and the size of the
 /// records after the last snapshot. `last` is the size of that snapshot.
-fn is_due(records: u64, bytes: u64, last: u64) -> bool {
-    let enough_bytes = (LOG_PER_SNAPSHOT * last).clamp(SNAPSHOT_BYTES, SNAPSHOT_BYTES_MAX);
+fn is_due(records: u64, bytes: u64, last: u64, quota: u64) -> bool {
+    let enough_bytes = quota
+        .min(LOG_PER_SNAPSHOT * last)
+        .clamp(SNAPSHOT_BYTES, SNAPSHOT_BYTES_MAX);
     bytes >= last / 2 && (records >= SNAPSHOT_RECORDS || bytes >= enough_bytes)
 }
 
@@ -179,6 +184,7 @@ mod tests {
 
     #[test]
     fn a_large_state_is_not_written_all_the_time() {
+        let is_due = |records, bytes, last| is_due(records, bytes, last, u64::MAX);
         assert!(is_due(SNAPSHOT_RECORDS, 500_000, 2_000));
         assert!(is_due(3, SNAPSHOT_BYTES, 2_000));
         assert!(!is_due(3, 500_000, 2_000));
@@ -189,6 +195,12 @@ mod tests {
         assert!(!is_due(50, 3 * large, large));
         assert!(is_due(50, 4 * large, large));
         assert!(is_due(500, SNAPSHOT_BYTES_MAX, 10 * large));
+    }
+
+    #[test]
+    fn the_log_of_a_full_store_is_no_larger_than_its_quota() {
+        let quota = 64 << 20;
+        assert!(is_due(64, quota, quota, quota));
     }
 
     #[test]
