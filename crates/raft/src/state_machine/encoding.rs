@@ -8,7 +8,7 @@ use dui_managers::state::format::{BadRecord, whole};
 use dui_managers::state::{self, State};
 use prost::Message;
 
-use super::{Agreed, off_the_runtime};
+use super::agreed::{Agreed, off_the_runtime};
 use crate::codec::{log_id_in, log_id_out, proto, stored_membership_in, stored_membership_out};
 use crate::rpc::fields;
 use crate::store::{Pieces, Snapshots, StoreError};

@@ -6,9 +6,10 @@
 use std::ptr;
 use std::sync::Mutex;
 
+use dui_core::NodeId;
 use dui_kv::{Change, LeaseIds, PutRequest};
 use dui_managers::bootstrap::Decision;
-use dui_managers::state::{Command, ViewMember};
+use dui_managers::state::{Command, State, ViewMember};
 use futures_util::stream;
 use openraft::storage::{IOFlushed, RaftLogStorage};
 
