@@ -35,6 +35,18 @@ pub(super) async fn write(leader: &Group, count: usize, bytes: usize) {
     }
 }
 
+/// Writes so many records that a snapshot is due, if the log is half as large as the last
+/// one. They change nothing.
+pub(super) async fn write_many(leader: &Group) {
+    let created = Command::Decide {
+        decision: Decision::Created,
+        base: 0,
+    };
+    for _ in 0..9 {
+        join_all((0..500).map(|_| leader.write(created.clone()))).await;
+    }
+}
+
 #[tokio::test]
 async fn a_manager_that_was_away_gets_large_records_in_several_requests() {
     let (cluster, leader) = Cluster::led().await;
@@ -65,6 +77,7 @@ async fn a_log_of_many_bytes_is_replaced_by_a_snapshot_which_a_new_manager_gets_
     // Write more records, so that the leader purges the start of its log. Otherwise, the
     // new manager would get records instead of a snapshot.
     write(&leader, 20, 1_000_000).await;
+    write_many(&leader).await;
     until("the start is purged", || leader.stopped().log.purged()).await;
 
     cluster.add(NEW).await;

@@ -13,7 +13,7 @@ use dui_managers::ids::{ClusterId, ManagerKind};
 use dui_managers::state::Command;
 
 use super::cluster::{ALL, Cluster, until, within};
-use super::large::write;
+use super::large::{write, write_many};
 use super::slow::NoPeers;
 use super::{block_on, closed, contents, load, open, open_with};
 use crate::group::Group;
@@ -79,6 +79,7 @@ async fn a_manager_without_space_for_a_received_snapshot_goes_on_and_gets_it_lat
     for _ in 0..30 {
         write(&leader, 1, 1_000_000).await;
     }
+    write_many(&leader).await;
     // Wait until the first log file is removed. Before that, the new manager would get records
     // instead of a snapshot. Compare only the start of the file name, because the store adds a
     // suffix to the name of a full file.
