@@ -15,6 +15,7 @@ from tests.compat.releases import RELEASES
 from tests.harness import lab, verdict
 
 VERSION = "0.51.0"
+MISSING = re.compile(r"\w+ (?:struct|enum|function)_missing: \w+ \w+::([\w:]+)")
 
 
 def tool(show: verdict.Show) -> pathlib.Path:
@@ -42,6 +43,12 @@ def breaks(checker: pathlib.Path, old: pathlib.Path, new: pathlib.Path) -> set[s
             found.add(f"{old.stem} {lint}: {item}")
     if not re.search(r"checks: [1-9]\d* pass", done.stderr) or bool(found) != bool(done.returncode):
         raise lab.CannotRun(f"cargo-semver-checks gave no verdict on {old.stem}:\n{done.stdout}{done.stderr}")
+    # The tool does not follow a re-export into another crate.
+    found -= {
+        difference
+        for difference in found
+        if (path := MISSING.fullmatch(difference)) and signatures.has_only_moved(old, new, path[1])
+    }
     return found | {f"{old.stem} type_changed: {path}" for path in signatures.changed(old, new)}
 
 

@@ -1,9 +1,14 @@
 """The types in a crate's public items, from rustdoc's JSON. cargo-semver-checks does not compare them."""
 
+import functools
 import json
 import pathlib
+import re
 from collections.abc import Iterator
 from typing import Any
+
+# The paths of items, each with its types.
+Items = Iterator[tuple[str, object]]
 
 
 def changed(old: pathlib.Path, new: pathlib.Path) -> set[str]:
@@ -12,41 +17,75 @@ def changed(old: pathlib.Path, new: pathlib.Path) -> set[str]:
     return {path for path in before.keys() & after.keys() if before[path] != after[path]}
 
 
-def read(file: pathlib.Path) -> dict[str, object]:
-    crate = json.loads(file.read_text())
+def has_only_moved(old: pathlib.Path, new: pathlib.Path, path: str) -> bool:
+    """Whether an item has the same members, types and traits, although it may come from another crate now."""
+    before, after = (
+        {key: types for key, types in read(file).items() if re.match(rf"{path}\b", key)} for file in (old, new)
+    )
+    added = after.keys() - before.keys()
+    # New methods and traits break nothing, but new fields and variants do.
+    return bool(before) and before.items() <= after.items() and all(re.search(r"\(\)$| as ", key) for key in added)
 
-    def plain(value: Any) -> object:
+
+@functools.cache
+def read(file: pathlib.Path) -> dict[str, object]:
+    crate = Crate(file)
+    return dict(crate.walk(crate.json["root"], "", True, ""))
+
+
+class Crate:
+    def __init__(self, file: pathlib.Path) -> None:
+        self.file, self.json = file, json.loads(file.read_text())
+
+    def plain(self, value: Any) -> object:
         """Names a type without its module, so that it may move."""
         if isinstance(value, list):
-            return [plain(inner) for inner in value]
+            return [self.plain(inner) for inner in value]
         if not isinstance(value, dict):
             return value
         if "id" in value:
-            return crate["paths"].get(str(value["id"]), {"path": [value["path"]]})["path"][-1], plain(value["args"])
-        return {key: plain(inner) for key, inner in value.items()}
+            name = self.json["paths"].get(str(value["id"]), {"path": [value["path"]]})["path"][-1]
+            return name, self.plain(value["args"])
+        return {key: self.plain(inner) for key, inner in value.items()}
 
-    def walk(number: int | None, parent: str, is_public: bool, alias: str | None = None) -> Iterator[tuple[str, Any]]:
-        item = crate["index"].get(str(number))
-        if not item or not (is_public or item["visibility"] == "public"):
+    def walk(self, number: object, parent: str, is_public: bool, alias: str | None = None) -> Items:
+        item = self.json["index"].get(str(number))
+        if not item:
+            yield from self.walk_elsewhere(number, parent, alias)
+            return
+        if not (is_public or item["visibility"] == "public"):
             return
         ((kind, inner),) = item["inner"].items()
         path = "::".join(filter(None, [parent, item["name"] if alias is None else alias]))
         if kind == "use":
-            yield from walk(inner["id"], parent, True, "" if inner["is_glob"] else inner["name"])
+            yield from self.walk(inner["id"], parent, True, "" if inner["is_glob"] else inner["name"])
         elif kind == "function":
             inputs = [given for _, given in inner["sig"]["inputs"]]
-            yield f"{path}()", [inputs, inner["sig"]["output"], inner["header"]["is_async"]]
+            yield f"{path}()", self.plain([inputs, inner["sig"]["output"], inner["header"]["is_async"]])
         elif kind == "struct_field":
-            yield path, inner
+            yield path, self.plain(inner)
         elif kind in ("constant", "static", "type_alias", "assoc_const", "assoc_type"):
-            yield path, inner["type"]
-        elif kind in ("module", "struct", "enum", "variant", "trait") or (kind == "impl" and not inner["trait"]):
+            yield path, self.plain(inner["type"])
+        elif kind == "impl" and inner["trait"]:
+            if not (inner["blanket_impl"] or inner["is_negative"]):
+                yield f"{path} as {self.plain(inner['trait'])}", None
+        elif kind in ("module", "struct", "enum", "variant", "trait", "impl"):
+            if kind == "variant":
+                yield path, None
             for member in members(inner):
-                yield from walk(member, path, kind in ("enum", "variant", "trait"))
+                yield from self.walk(member, path, kind in ("enum", "variant", "trait"))
             for block in inner.get("impls", []):
-                yield from walk(block, path, True)
+                yield from self.walk(block, path, True)
 
-    return {path: plain(types) for path, types in walk(crate["root"], "", True, "")}
+    def walk_elsewhere(self, number: object, parent: str, alias: str | None) -> Items:
+        """Follows a re-export into another crate of the workspace."""
+        wanted = self.json["paths"].get(str(number), {"path": [""], "kind": ""})
+        file = self.file.with_name(f"{wanted['path'][0]}.json")
+        if file != self.file and file.exists():
+            other = Crate(file)
+            for there, found in other.json["paths"].items():
+                if (found["path"], found["kind"]) == (wanted["path"], wanted["kind"]):
+                    yield from other.walk(there, parent, True, alias)
 
 
 def members(inner: Any) -> Iterator[int]:
