@@ -228,3 +228,19 @@ fn requests_that_overtake_each_other_are_not_sent_again() {
         assert!(sent() - before < 2 * puts * 8_800, "{}", sent() - before);
     });
 }
+
+#[test]
+fn a_slow_follower_does_not_make_the_leader_keep_a_long_log() {
+    const MIB: usize = 1 << 20;
+    with_leader(2 * MS, None, async |world, leader| {
+        world.trouble().slow.insert(follower(&world, &leader).id);
+        let mut most = 0;
+        for _ in 0..300 {
+            let nothing = crate::faults::ballast(MIB);
+            leader.write(nothing).await.expect("a commit");
+            most = most.max(leader.disk.used());
+            sleep(20 * MS).await;
+        }
+        assert!(most < 200 * MIB, "{} MiB", most / MIB);
+    });
+}

@@ -46,7 +46,7 @@ pub(crate) struct Trouble {
     pub(crate) thin: BTreeMap<NodeId, u64>,
     /// The messages of these managers overtake each other all the time.
     pub(crate) reordered: BTreeSet<NodeId>,
-    /// If this is set, a message takes half of it and a sync takes 1 ms, instead of random times.
+    /// If this is set, a message takes half of it and a sync takes a fixed time.
     pub(crate) round_trip: Option<Duration>,
     /// The disks of these managers are slow.
     pub(crate) slow: BTreeSet<NodeId>,
@@ -167,10 +167,10 @@ impl World {
         if self.trouble().hung.contains(&id) {
             return Duration::from_secs(3_600);
         }
-        if self.trouble().round_trip.is_some() {
-            return Duration::from_millis(1);
-        }
         let is_slow = lock(&self.trouble).slow.contains(&id);
+        if self.trouble().round_trip.is_some() {
+            return Duration::from_millis(if is_slow { SLOW_SYNC_MS } else { 1 });
+        }
         let most_ms = if is_slow { SLOW_SYNC_MS } else { SYNC_MS };
         Duration::from_millis(1 + self.below(most_ms))
     }
