@@ -46,6 +46,8 @@ struct State {
     files_left: Option<usize>,
     /// If `true`, syncs fail. A failed sync loses the unsynced data, as on Linux.
     fail_syncs: bool,
+    /// The error number with which renames fail.
+    rename_error: Option<i32>,
     hold_syncs: bool,
     /// How long a sync takes.
     sync_takes: Duration,
@@ -261,6 +263,11 @@ impl Memory {
         self.state().fail_syncs = fail;
     }
 
+    /// Makes later renames fail with this error number of the system. `None` lets them succeed.
+    pub fn fail_renames(&self, error: Option<i32>) {
+        self.state().rename_error = error;
+    }
+
     /// Sets how long syncs of files take.
     pub fn slow_syncs(&self, sync_takes: Duration) {
         self.state().sync_takes = sync_takes;
@@ -316,6 +323,9 @@ impl Disk for Memory {
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         let mut state = self.state();
+        if let Some(error) = state.rename_error {
+            return Err(io::Error::from_raw_os_error(error));
+        }
         let index = state.index_of(from)?;
         state.rename(|names| {
             names.remove(from);

@@ -21,8 +21,8 @@ use std::time::Duration;
 use std::{io, thread};
 
 use dui_disk::{
-    Appender, Disk, Format, Frames, HEADER_BYTES, Header, ReadError, Wrong, frame, give_name,
-    is_out_of_files, prepare,
+    Appender, Disk, Format, Frames, HEADER_BYTES, Header, ReadError, Wrong, frame, is_out_of_files,
+    prepare, unfinished,
 };
 use dui_managers::version::ClusterVersion;
 
@@ -120,12 +120,13 @@ impl Prepared {
 
     /// Renames the file. From now on, it is the newest file of the log.
     pub(super) fn publish(self, disk: &dyn Disk) -> io::Result<Newest> {
-        let mut named = give_name(disk, &name_of(self.0.header.number));
+        let name = name_of(self.0.header.number);
+        disk.rename(&unfinished(&name), &name)?;
+        let mut named = disk.sync_names();
         for _ in 0..SYNCS_MAX {
             match &named {
-                // No file descriptor is free. A rename needs no descriptor, so the rename has
-                // succeeded, and only the sync of the directory has failed. Retry this sync before
-                // the next frame is written. Otherwise, a crash could undo the rename.
+                // No file descriptor is free for the directory. Retry its sync before the next frame
+                // is written. Otherwise, a crash could undo the rename.
                 Err(error) if is_out_of_files(error) => {
                     thread::sleep(SYNC_AGAIN);
                     named = disk.sync_names();

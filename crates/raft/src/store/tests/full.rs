@@ -115,3 +115,20 @@ fn a_process_that_can_open_no_more_files_goes_on_with_the_log_that_it_has_open()
         });
     }
 }
+
+/// A file system on another host or in another process can report this for a rename too.
+#[test]
+fn nothing_is_acknowledged_in_a_file_whose_rename_found_no_file_descriptor() {
+    const ENFILE: i32 = 23;
+    let disk = Memory::default();
+    block_on(async {
+        let mut log = open_with(&disk, 2_000).unwrap().log;
+        disk.fail_renames(Some(ENFILE));
+        let mut acknowledged = 0;
+        while acknowledged < 100 && log.save_vote(&vote(acknowledged + 1)).await.is_ok() {
+            acknowledged += 1;
+        }
+        let mut log = open(&disk.after_crash(|_| 0)).unwrap().log;
+        assert_eq!(contents(&mut log).await.vote, Some(vote(acknowledged)));
+    });
+}
