@@ -310,7 +310,14 @@ async fn half_blind(town: &Town, dirs: &Path, blind_leader: bool) -> (Node, Node
 /// `ELECTION`, so that the managers have time to elect a leader.
 async fn found_anew_after_a_while(left: &Node, old: &LeaderNews) -> LeaderNews {
     let began = Instant::now();
-    let refounded = left.handle().recover_quorum(false).await.unwrap();
+    // Slow syncs stretch elections. The wait can then outlast one call, which ends as `busy`.
+    let refounded = until("the wait for an election is over", async || {
+        match left.handle().recover_quorum(false).await {
+            Err(refused) if refused.code == "busy" => None,
+            outcome => Some(outcome.unwrap()),
+        }
+    })
+    .await;
     assert!(began.elapsed() >= ELECTION, "{:?}", began.elapsed());
     assert_eq!(refounded.origin.0, old.cluster_id);
     let own = id(left).await;
