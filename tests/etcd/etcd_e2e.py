@@ -1,158 +1,118 @@
-"""Etcd's own end-to-end tests pass on dui. So do the tests of three clients that pass on etcd.
+"""The end-to-end tests of etcd 3.5.16 pass on dui wherever they pass on etcd, except for known differences.
 
-Debian has the tests of etcd 3.4. They start dui by `etcd-shim/etcd`, with the number of
-members that each test needs. The show runs the tests that pass on etcd, except those
-for users, roles and changes of members.
+The tests come from Debian 13. They start dui by `etcd-shim/etcd`, with the number of members that each
+one needs. A test that does not pass on dui also runs on etcd. The numbers count cases: a test with
+subtests counts once for each.
 
-The clients are etcd3gw, python-etcd3 and the crate etcd-client. The first one uses
-JSON, and the others use gRPC. Their tests first run on three members of etcd. Then they
-run on three managers of dui, and send their requests to a worker.
+For a trial, name tests by regular expressions: `python3 -m tests.etcd.etcd_e2e Lease TestGateway`.
 """
 
-import json
-import os
-import pathlib
 import re
-import shutil
-import subprocess
 import sys
-import tarfile
-import time
 
-from tests.etcd.suites import ETCD3GW, PASSED, PYTEST, Suite, compare, output
-from tests.harness import lab, peers, stores, verdict
+from tests.etcd import go_suites
+from tests.etcd.go_suites import FAILED, PASSED, SKIPPED, having
+from tests.harness import lab, peers, verdict
 
-TESTS = """
-TestCtlV3Alarm TestCtlV3Compact TestCtlV3CompactPhysical TestCtlV3Defrag TestCtlV3Elect TestCtlV3EndpointHealth
-TestCtlV3EndpointStatus TestCtlV3EndpointHashKV TestCtlV3Put TestCtlV3PutNoTLS TestCtlV3PutTimeout
-TestCtlV3PutIgnoreValue TestCtlV3PutIgnoreLease TestCtlV3Get TestCtlV3GetNoTLS TestCtlV3GetTimeout TestCtlV3GetQuorum
-TestCtlV3GetFormat TestCtlV3GetRev TestCtlV3GetKeysOnly TestCtlV3Del TestCtlV3DelNoTLS TestCtlV3DelTimeout
-TestCtlV3LeaseGrantTimeToLiveNoTLS TestCtlV3LeaseGrantLeasesNoTLS TestCtlV3LeaseTestTimeToLiveExpiredNoTLS
-TestCtlV3LeaseKeepAliveNoTLS TestCtlV3LeaseKeepAliveOnceNoTLS TestCtlV3LeaseRevokeNoTLS TestCtlV3Lock
-TestCtlV3MakeMirror TestCtlV3MakeMirrorModifyDestPrefix TestCtlV3MakeMirrorNoDestPrefix TestCtlV3MemberListNoTLS
-TestCtlV3MoveLeaderScenarios TestCtlV3Snapshot TestCtlV3SnapshotCorrupt TestCtlV3Version TestCtlV3DialWithHTTPScheme
-TestCtlV3TxnInteractiveSuccessNoTLS TestCtlV3TxnInteractiveFail TestCtlV3WatchNoTLS TestCtlV3WatchTimeout
-TestCtlV3WatchInteractiveNoTLS TestV3CurlLeaseGrantNoTLS TestV3CurlLeaseRevokeNoTLS TestV3CurlLeaseLeasesNoTLS
-TestV3CurlLeaseKeepAliveNoTLS TestV3Curl_MaxStreams_BelowLimit_NoTLS_Small
-TestV3Curl_MaxStreams_BelowLimit_NoTLS_Medium TestV3Curl_MaxStreams_ReachLimit_NoTLS_Small
-TestV3Curl_MaxStreams_ReachLimit_NoTLS_Medium TestV3CurlPutGetNoTLS TestV3CurlWatch TestV3CurlTxn
-TestV3CurlCampaignNoTLS TestV3CurlProclaimMissiongLeaderKeyNoTLS TestV3CurlResignMissiongLeaderKeyNoTLS
-""".split()
-# These tests run too, and must fail. So this list cannot outlive a difference.
-DIFFERENCES = {"TestCtlV3GetFormat": "it expects the ids that etcd derives from its flags, and dui's ids are random"}
-PASSES = 57
-TEST_S = 150
-PYTHON_ETCD3 = "0.12.0"
-ETCD_CLIENT = "0.21.1"
-# Tests of etcd-client that administer users and roles. dui has tokens instead.
-ADMINISTRATION = {"test_auth", "test_auth_refresh_token", "test_auth_refresh_token_once_for_concurrent_calls",
-                  "test_role", "test_user"}
+PACKAGE = "go.etcd.io/etcd/tests/e2e"
+# Debian skips most tests by this line.
+DEBIANS_SKIP = '\tt.Skip("Debian-disabled: Curl using gnutls")\n'
+# Tests with these names do not run.
+OUTSIDE = {
+    r"^Test(CtlV3|V3Curl)?(Auth(?!ority)|User|Role)": "administer users and roles, and dui has tokens",
+    r"Member(Add|Remove|Update|Replace)|AddingMember|Issue6361|ProxyAutoSync":
+        "change members through etcd's API",
+    r"V2": "use API v2",
+    r"^Test(Etcd(?!TLSVersion|Corrupt)|Grpcproxy|(Bootstrap|FailoverOn)Defrag|ServerJson|ConnectionReject|Authority)":
+        "check etcd's own flags, its log or its gRPC proxy",
+    r"EtcdCorruptHash|Detects?Corruption|InPlaceRecovery": "damage or replace etcd's own files",
+}
+METRIC = r"(?m)^\s*(dui|etcd|grpc|process)_\w+[{ ]"
+# For the cases with these names: the reason, and what their test then prints. They must pass on etcd and fail on dui.
+# So this list cannot outlive a difference.
+DIFFERENCES = {
+    r"TestCtlV3GetFormat": ("it expects the ids that etcd derives from its flags", r"#3: error"),
+    r"TestCtlV3DefragOffline.*": ("it opens the database file in etcd's data directory", r"DefragData"),
+    r"TestHTTPLivezReadyzHandler/corrupt": ("it damages the database file in etcd's data directory", r"member/snap/db"),
+    r"TestRestoreCompactionRevBump":
+        ("it starts a member on the data directory that etcdutl writes", r"Ensuring the restored member"),
+    r"TestHTTP\w+/network_partitioned":
+        ("it cuts a proxy in front of etcd's peer URL, and nodes of dui connect directly", r"actual  : 200"),
+    r"TestV3Metrics.*": ("it expects etcd's inner counters and its exact version in /metrics", METRIC),
+    r"TestV3CurlCipherSuitesValid": ("it expects etcd's exact version in /metrics", METRIC),
+    r"TestConnectionMultiplexing/.*v2": ("it uses API v2", r"--- PASS: \S+/clientv3"),
+    r"TestConnectionMultiplexing/ServerTLSAndNonTLS/ClientNonTLS/.*":
+        ("etcd's flags can allow plain text on a port with TLS, and dui refuses it", r"this port has TLS"),
+}
+# These fail on Debian's etcd, because Debian builds it and the tests with a newer library for the JSON gateway.
+# Any other failure on etcd means that the set-up is broken.
+FAIL_ON_ETCD = {"TestV3CurlTxn", "TestV3CurlMaintenanceHash", "TestV3CurlProclaimMissiongLeaderKeyNoTLS",
+                "TestV3CurlResignMissiongLeaderKeyNoTLS"}
+# These tests have limits on times, and need the processors for themselves.
+ALONE = r"WatchDelay|MaxStreams.*Medium"
+TESTS = 154
+# The cases that need etcd's failpoints or an older release of etcd.
+SKIPS_MAX = 24
 
 
 def main(show):
     peers.etcd()
-    peers.installed("etcdctl")
+    peers.etcdctl()
     lab.need("curl", "apt-get install curl")
-    directory = lab.out() / "etcd-e2e"
-    shutil.rmtree(directory, ignore_errors=True)
-    directory.mkdir(parents=True)
-    program = etcds_tests()
-    suites = [etcd3gw(directory), python_etcd3(directory), etcd_client(show)]
+    go_suites.edit(PACKAGE, {DEBIANS_SKIP: ""})
+    go_suites.build(PACKAGE)
     show.binary = lab.binary()
     lab.enter_namespace()
-    own(show, program)
-    for suite in suites:
-        compare(show, suite)
+    dui, etcd = (go_suites.Runner(show, PACKAGE, store) for store in ("dui", "etcd"))
+    runs = run(dui, chosen(show, dui.tests()))
+    again = [test for test in runs if set(runs[test].cases.values()) != {PASSED}]
+    judge(show, runs, go_suites.outcomes(run(etcd, again)))
 
 
-def own(show, program):
-    """Runs the tests of etcd. Each test has its own process namespace, which ends with it."""
-    binaries = show.dir / "bin"
-    binaries.mkdir()
-    (binaries / "etcd").symlink_to(lab.REPO / "tests/etcd/etcd-shim/etcd")
-    (binaries / "etcdctl").symlink_to(shutil.which("etcdctl"))
-    certificates = stores.GO_SOURCES / "src/go.etcd.io/etcd/integration/fixtures"
-    environment = os.environ | {"DUI_BIN": str(pathlib.Path(show.binary).resolve()), "TMPDIR": str(show.dir)}
-    failed = []
-    for test in TESTS:
-        before = time.monotonic()
-        said = output(["/usr/bin/unshare", "--pid", "--fork", "--kill-child", program, "-test.run", f"^{test}$",
-                       "-test.v", "-bin-dir", binaries, "-cert-dir", certificates],
-                      TEST_S, cwd=show.dir, env=environment)
-        passed = re.search(rf"^--- PASS: {test} ", said, re.M) and "--- SKIP" not in said
-        show.say(f"     {'passes' if passed else 'FAILS '} {test}, {time.monotonic() - before:.1f} s")
-        if not passed:
-            failed.append(test)
-            for line in said.splitlines()[-20:]:
-                show.say(f"       {line}")
-    passes = len(TESTS) - len(failed)
-    show.figure("suites", f"{len(TESTS)} chosen end-to-end tests of etcd 3.4", "tests", [passes])
-    show.must(passes == PASSES, f"etcd's own suite: {passes} of {len(TESTS)} tests pass; expected {PASSES}")
-    surprises = sorted(DIFFERENCES.keys() ^ failed)
-    show.must(not surprises, "etcd's own suite: exactly the known differences fail" + lab.listed(surprises))
+def chosen(show, every):
+    tests = every
+    for rule, why in OUTSIDE.items():
+        outside = [test for test in tests if re.search(rule, test)]
+        tests = [test for test in tests if test not in outside]
+        show.say(f"     {len(outside)} tests are outside, because they {why}: {' '.join(outside)}")
+    show.must(len(tests) == TESTS, f"{len(tests)} of {len(every)} tests apply to dui; expected {TESTS}")
+    if sys.argv[1:]:
+        verdict.trial("only some tests were chosen")
+        tests = [test for test in tests if re.search("|".join(sys.argv[1:]), test)]
+    return tests
 
 
-def etcds_tests():
-    """The program that contains etcd's own tests. It is only built once."""
-    program = lab.target().resolve() / "etcd-e2e.test"
-    if not program.exists():
-        stores.go("test", "-c", "-o", program, "go.etcd.io/etcd/tests/e2e", cwd=lab.REPO, path=stores.GO_SOURCES)
-    return program
+def run(runner, tests):
+    alone = [test for test in tests if re.search(ALONE, test)]
+    flags = ("-bin-dir", runner.binaries)
+    return runner.run([test for test in tests if test not in alone], *flags) | runner.run(alone, *flags, at_once=1)
 
 
-def etcd3gw(directory):
-    """The tests of etcd3gw are in its package."""
-    packages = directory / "packages"
-    lab.pip("install", "--target", packages, ETCD3GW, "oslotest", "pytest")
-    argv = [sys.executable, *PYTEST, packages / "etcd3gw" / "tests"]
-    return Suite(ETCD3GW, 39, argv, PASSED, directory, PYTHONPATH=str(packages))
-
-
-def python_etcd3(directory):
-    """The tests come from PyPI. The client comes from Debian, whose version works
-    with current libraries.
-    """
-    lab.debian_modules("etcd3", "hypothesis", "mock", "pytest", "six", "tenacity",
-                       remedy="apt-get install python3-etcd3 python3-hypothesis python3-mock python3-pytest "
-                       "python3-six python3-tenacity")
-    lab.pip("download", "--no-deps", "--no-binary", "etcd3", "--dest", directory, f"etcd3=={PYTHON_ETCD3}")
-    with tarfile.open(directory / f"etcd3-{PYTHON_ETCD3}.tar.gz") as files:
-        for file in files.getmembers():
-            # Copy only the tests. The package itself would hide Debian's version.
-            if "/tests/" in file.name and file.isfile():
-                place = directory / "python-etcd3" / "tests" / pathlib.Path(file.name).name
-                place.parent.mkdir(parents=True, exist_ok=True)
-                place.write_bytes(files.extractfile(file).read())
-    argv = [lab.DEBIAN_PYTHON, *PYTEST, "--hypothesis-seed=1", "tests"]
-    return Suite(f"python-etcd3 {PYTHON_ETCD3}", 68, argv, PASSED, directory / "python-etcd3",
-                 TEST_ETCD_VERSION="v3.5.16")
-
-
-def etcd_client(show):
-    """Copies the crate, because cargo cannot run the tests of a dependency."""
-    lab.need("cargo", "install Rust from https://rustup.rs")
-    lab.need("protoc", "apt-get install protobuf-compiler libprotobuf-dev")
-    user = show.dir / "user"
-    (user / "src").mkdir(parents=True)
-    (user / "src" / "lib.rs").touch()
-    (user / "Cargo.toml").write_text(f'[package]\nname = "user"\nedition = "2021"\n\n'
-                                     f'[dependencies]\netcd-client = "={ETCD_CLIENT}"\n')
-    told = subprocess.run(["cargo", "metadata", "--quiet", "--format-version", "1"], cwd=user, capture_output=True,
-                          text=True, check=True).stdout
-    manifest = next(package["manifest_path"] for package in json.loads(told)["packages"]
-                    if package["name"] == "etcd-client")
-    copy = show.dir / "etcd-client"
-    shutil.copytree(pathlib.Path(manifest).parent, copy)
-    test = ["cargo", "test", "--quiet", "--tests", "--target-dir", lab.target().resolve() / "etcd-client"]
-    subprocess.run([*test, "--no-run"], cwd=copy, check=True)
-    argv = [*test, "--offline", "--no-fail-fast", "--", "--test-threads=1", "--format=pretty"]
-    return Suite(f"etcd-client {ETCD_CLIENT}", 21, argv, r"^test (\w+) \.\.\. ok$", copy, without=ADMINISTRATION)
+def judge(show, runs, theirs):
+    ours = go_suites.outcomes(runs)
+    others = sorted(ours.keys() - having(PASSED, ours))
+    for case in others:
+        show.say(f"     {case}: dui {ours[case]}, etcd {theirs.get(case, 'has no such case')}")
+    known = set()
+    for rule, (_, sign) in DIFFERENCES.items():
+        cases = {case: run for run in runs.values() for case in run.cases if re.fullmatch(rule, case)}
+        known.update(cases)
+        if cases or not sys.argv[1:]:
+            wrong = [case for case, run in cases.items()
+                     if (ours[case], theirs.get(case)) != (FAILED, PASSED) or not re.search(sign, run.said)]
+            show.must(cases and not wrong, f"{rule} passes on etcd, and fails on dui as listed" + lab.listed(wrong))
+    worse = [case for case in others if case not in known and ours[case] != theirs.get(case)]
+    show.must(not worse, f"{len(worse)} other cases do worse on dui than on etcd" + lab.listed(worse))
+    broken = sorted(having(FAILED, theirs) - FAIL_ON_ETCD)
+    show.must(not broken, f"{len(broken)} cases fail on etcd unexpectedly" + lab.listed(broken))
+    show.must(len(having(SKIPPED, ours)) <= SKIPS_MAX, f"dui: {go_suites.summary(ours)}; {SKIPS_MAX} may be skipped")
+    for outcome, word in go_suites.WORDS.items():
+        show.figure("suites", f"end-to-end tests of etcd 3.5.16, {word}", "cases", [len(having(outcome, ours))])
 
 
 if __name__ == "__main__":
     verdict.run("etcd-e2e", main, namespace=False, limits=[
-        f"{PASSES} of etcd's own end-to-end tests pass, unchanged, on clusters of the size that each asks for",
-        *(f"known difference: {test}: {why}" for test, why in DIFFERENCES.items()),
-        f"known difference: {len(ADMINISTRATION)} tests of etcd-client administer users and roles",
-        "all other tests of the three clients that pass on etcd pass on three managers, through a worker",
+        "each case that passes on etcd passes on dui, on a cluster of the size that it asks for; a skip is no pass",
+        *(f"outside: tests that {why}" for why in OUTSIDE.values()),
+        *(f"known difference: `{rule}`: {why}" for rule, (why, _) in DIFFERENCES.items()),
     ])

@@ -3,7 +3,9 @@
 Ask for a program before entering a network namespace, because etcd may have to be downloaded.
 """
 
+import fcntl
 import pathlib
+import re
 import shutil
 import subprocess
 import tempfile
@@ -49,10 +51,21 @@ def etcdctl() -> str:
 
 
 def unpacked_etcd() -> pathlib.Path:
-    """Unpacks etcd once. apt gets its own sources and state, so the packages of the machine do not change."""
-    root = lab.out() / f"etcd-{ETCD_SUITE}"
-    if not root.exists():
-        remedy = f"unpack etcd-server and etcd-client of Debian {ETCD_SUITE} into {root}"
+    return unpacked("etcd", "etcd-server", "etcd-client") / "usr/bin"
+
+
+def unpacked(name: str, *packages: str, go_libraries: bool = False) -> pathlib.Path:
+    """Unpacks packages of Debian 13 once, and returns their root. `go_libraries` adds those that they depend on.
+
+    apt gets its own sources and state, so the packages of the machine do not change.
+    """
+    root = lab.out() / f"{name}-{ETCD_SUITE}"
+    # Several shows may start at once.
+    with open(f"{root}.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if root.exists():
+            return root
+        remedy = f"unpack {' and '.join(packages)} of Debian {ETCD_SUITE} into {root}"
         lab.need("apt-get", remedy)
         mirrors = subprocess.check_output(["apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian"],
                                           text=True).split()
@@ -61,13 +74,20 @@ def unpacked_etcd() -> pathlib.Path:
         with tempfile.TemporaryDirectory(dir=lab.out()) as directory:
             work = pathlib.Path(directory)
             (work / "lists/partial").mkdir(parents=True)
+            (work / "status").touch()
             (work / "sources.list").write_text(f"deb [signed-by={KEYRING}] {mirrors[0]} {ETCD_SUITE} main\n")
             options = {"Dir::Etc::sourcelist": work / "sources.list", "Dir::Etc::sourceparts": "-",
-                       "Dir::State::lists": work / "lists", "Dir::Cache": work, "APT::Sandbox::User": "root"}
-            apt = ["apt-get", "-qq", *(f"-o{name}={value}" for name, value in options.items())]
+                       "Dir::State::lists": work / "lists", "Dir::State::status": work / "status", "Dir::Cache": work,
+                       "APT::Sandbox::User": "root"}
+            apt = ["apt-get", "-qq", *(f"-o{option}={value}" for option, value in options.items())]
             subprocess.run([*apt, "update"], check=True)
-            subprocess.run([*apt, "download", "etcd-server", "etcd-client"], cwd=work, check=True)
+            wanted = set(packages)
+            if go_libraries:
+                plan = subprocess.check_output([*apt, "install", "--simulate", "--no-install-recommends", *packages],
+                                               text=True)
+                wanted.update(re.findall(r"^Inst (golang-\S+-dev) ", plan, re.MULTILINE))
+            subprocess.run([*apt, "download", *sorted(wanted)], cwd=work, check=True)
             for package in work.glob("*.deb"):
                 subprocess.run(["dpkg-deb", "--extract", package, work / "root"], check=True)
             (work / "root").rename(root)
-    return root / "usr/bin"
+    return root
