@@ -1,0 +1,43 @@
+"""dui and etcd 3.5 give the same answers to 100,000 random requests.
+
+Each seed begins with new stores. `python3 -m tests.etcd.many_answers --seed N` repeats one.
+"""
+
+import argparse
+import collections
+import random
+
+from tests.etcd import random_requests, twins
+from tests.harness import lab, peers, verdict
+
+SEEDS, STEPS = 40, 2_500
+
+
+def main(show, seeds):
+    peers.etcd()
+    show.binary = lab.binary()
+    lab.enter_namespace()
+    outcomes = collections.Counter()
+    for seed in seeds:
+        with twins.Twins(show.binary) as pair:
+            client = random_requests.Client(pair, seed)
+            try:
+                client.run(STEPS)
+                show.must(True, f"seed {seed}: the same answers in {STEPS:,} steps, up to revision {client.revision:,}")
+            except AssertionError as difference:
+                show.must(False, str(difference))
+        outcomes += client.outcomes
+    for name, count in outcomes.most_common():
+        show.say(f"     {count:7,} {name}")
+    lacking = random_requests.lacking(outcomes)
+    show.must(not lacking, f"each method has answered, and the usual errors have occurred{lab.listed(lacking)}")
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--seed", type=int, nargs="+", help=f"only these seeds (default: {SEEDS} random ones)")
+    chosen = parser.parse_args().seed
+    if chosen:
+        verdict.trial("--seed leaves out seeds")
+    verdict.run("many-answers", lambda show: main(show, chosen or random.sample(range(10**9), SEEDS)), namespace=False,
+                limits=[f"no difference in {SEEDS} runs of {STEPS:,} steps"])

@@ -1,0 +1,219 @@
+"""Twins: a new dui and a new etcd, which get the same requests and must give the same answers.
+
+An answer is the whole response, or the code and text of an error. What cannot be the same is taken out: the ids of
+cluster and member, the term, the time that has passed for a lease, and the order of leases and of their keys.
+So is the revision in two headers, where dui has one and etcd has 0: of a nested transaction, and of a compacted watch.
+"""
+
+import contextlib
+import functools
+import http.client
+import importlib
+import itertools
+import json
+import queue
+import shutil
+import site
+import sys
+import threading
+import time
+
+from tests.etcd import messages
+from tests.harness import lab, net, nodes, stores
+
+PATIENCE_S = 20
+# etcd drops a request for progress while a watch catches up. So it is repeated after this time.
+PROGRESS_S = 0.03
+IDENTITY = ("cluster_id", "member_id", "raft_term")
+# The watch id of a response for the whole stream, or for a watch that is refused.
+NO_WATCH = -1
+UNAVAILABLE = 14
+
+
+class Differ(AssertionError):
+    def __init__(self, what, request, ours, theirs):
+        super().__init__(f"{what}: {request}\n  dui:  {ours}\n  etcd: {theirs}")
+
+
+@functools.cache
+def grpc():
+    """grpcio, from the environment of `make tools`. Its threads stay in the network namespace of the first call."""
+    site.addsitedir(str(lab.target() / f"python/lib/python3.{sys.version_info.minor}/site-packages"))
+    try:
+        return importlib.import_module("grpc")
+    except ImportError as error:
+        raise lab.CannotRun(f"{error}: make tools") from None
+
+
+class Side:
+    """A client of one store."""
+
+    def __init__(self, place):
+        self.began, self.shows_all_revisions = time.monotonic(), False
+        self.gateway = nodes.connection_to(place, PATIENCE_S)
+        self.channel = grpc().insecure_channel(place, [("grpc.enable_http_proxy", 0)])
+
+    def close(self):
+        self.gateway.close()
+        self.channel.close()
+
+    def by_grpc(self, path, request, **options):
+        method, asked, answered = messages.METHODS[path]
+        try:
+            response = self.channel.unary_unary(method)(messages.encode(asked, request), PATIENCE_S, **options)
+        except grpc().RpcError as error:
+            return {"code": error.code().value[0], "message": error.details()}
+        return self.comparable(messages.decode(answered, response))
+
+    def by_json(self, path, request, headers=None):
+        try:
+            self.gateway.request("POST", f"/v3/{path}", messages.to_json(request), headers or {})
+            response = self.gateway.getresponse()
+            return {"status": response.status, **self.comparable(json.loads(response.read()))}
+        except (OSError, ValueError, http.client.HTTPException) as error:
+            self.gateway.close()
+            return {"no answer": repr(error)}
+
+    def comparable(self, answer):
+        if isinstance(answer, list):
+            return [self.comparable(part) for part in answer]
+        if not isinstance(answer, dict):
+            return answer
+        answer = {name: self.comparable(part) for name, part in answer.items() if name not in IDENTITY}
+        if "message" in answer and answer.get("error") == answer["message"]:
+            # The releases of etcd repeat the text there. Debian's build has an older gateway, which does not.
+            del answer["error"]
+        if not self.shows_all_revisions:
+            if "response_txn" in answer:
+                answer["response_txn"]["header"].pop("revision", None)
+            if "compact_revision" in answer:
+                answer["header"].pop("revision", None)
+        for unordered in answer.keys() & {"keys", "leases"}:
+            answer[unordered].sort(key=repr)
+        if "grantedTTL" in answer:
+            passed_s = int(answer["grantedTTL"]) - int(answer.get("TTL", 0))
+            if 0 <= passed_s <= time.monotonic() - self.began + 1:
+                answer["TTL"] = "the rest"
+        return answer
+
+
+class Stream:
+    """A stream of watches.
+
+    `seen` has the responses for each watch id, with a list of events for each revision. `progress` has the revisions
+    that the store has reported for the whole stream.
+    """
+
+    def __init__(self, side):
+        self.side, self.seen, self.progress = side, {}, set()
+        self.requests, self.responses = queue.SimpleQueue(), queue.SimpleQueue()
+        self.call = side.channel.stream_stream(messages.METHODS["watch"][0])(iter(self.requests.get, None))
+        threading.Thread(target=self._receive, daemon=True).start()
+
+    def close(self):
+        self.requests.put(None)
+        self.call.cancel()
+
+    def send(self, **request):
+        self.requests.put(messages.encode("Watch", request))
+
+    def create(self, **watch):
+        """Returns the response that says whether the watch exists."""
+        self.send(create_request=watch)
+        return self.until(f"an answer to {watch}", lambda response: "created" in response)
+
+    def cancel(self, watch_id):
+        self.send(cancel_request={"watch_id": watch_id})
+        self.until(f"the end of watch {watch_id}", lambda response: "canceled" in response
+                   and response.get("watch_id", 0) == watch_id)
+
+    def catch_up(self, revision):
+        """Waits until the store says that it has sent all events up to this revision."""
+        self.until(f"progress up to revision {revision}",
+                   lambda response: is_progress(response) and response["header"]["revision"] >= revision,
+                   meanwhile=lambda: self.send(progress_request={}))
+
+    def until(self, what, holds, meanwhile=lambda: None):
+        deadline = time.monotonic() + PATIENCE_S
+        meanwhile()
+        while time.monotonic() < deadline:
+            try:
+                response = self.responses.get(timeout=PROGRESS_S)
+            except queue.Empty:
+                meanwhile()
+                continue
+            self._note(response)
+            if holds(response):
+                return response
+        self.seen[f"not within {PATIENCE_S} s"] = what
+        return {}
+
+    def _note(self, response):
+        if is_progress(response):
+            self.progress.add(response["header"]["revision"])
+            return
+        watch_id = response.get("watch_id", 0)
+        seen = self.seen.setdefault(watch_id, [])
+        if "events" in response:
+            # A store may put any number of revisions into one response.
+            by_revision = itertools.groupby(response["events"], lambda event: event["kv"]["mod_revision"])
+            seen.extend(list(events) for _, events in by_revision)
+        elif "compact_revision" in response:
+            seen.append(response)
+            # etcd reports no progress until the client has cancelled such a watch. dui has forgotten it by then.
+            self.send(cancel_request={"watch_id": watch_id})
+        elif not ("canceled" in response and seen and "compact_revision" in seen[-1]):
+            seen.append(response)
+
+    def _receive(self):
+        try:
+            for octets in self.call:
+                self.responses.put(self.side.comparable(messages.decode("Watched", octets)))
+        except grpc().RpcError as error:
+            self.responses.put({"code": error.code().value[0], "message": error.details()})
+
+
+def is_progress(response):
+    return response.keys() == {"header", "watch_id"} and response["watch_id"] == NO_WATCH
+
+
+class Twins(contextlib.ExitStack):
+    """Both stores, with one member each. They end with the context."""
+
+    def __init__(self, binary):
+        super().__init__()
+        self.binary = binary
+
+    def __enter__(self):
+        with contextlib.ExitStack() as ends:
+            stage = lab.Stage("twins", self.binary)
+            ends.callback(shutil.rmtree, stage.dir)
+            ends.callback(stage.end_processes)
+            both = stores.Dui(stage, 1, stage.dir / "dui", 20_000), stores.Etcd(stage, 1, stage.dir / "etcd", 21_000)
+            for store in both:
+                store.leader()
+            self.sides = [ends.enter_context(contextlib.closing(Side(store.places[0]))) for store in both]
+            self.dui, self.etcd = self.sides
+            for side in self.sides:
+                net.wait_for("a first read", lambda side=side: "header" in side.by_grpc("kv/range", {"key": b"a"}))
+            self.push(ends.pop_all())
+        return self
+
+    def by_grpc(self, path, request, **options):
+        """Returns the answer of both."""
+        return same(f"gRPC {path}", request, *(side.by_grpc(path, request, **options) for side in self.sides))
+
+    def by_json(self, path, request, headers=None):
+        """Returns the answer of both."""
+        return same(f"JSON {path}", request, *(side.by_json(path, request, headers) for side in self.sides))
+
+    @contextlib.contextmanager
+    def streams(self):
+        with contextlib.ExitStack() as ends:
+            yield [ends.enter_context(contextlib.closing(Stream(side))) for side in self.sides]
+
+
+def same(what, request, ours, theirs):
+    if ours != theirs or "no answer" in theirs or ("code" in theirs and theirs["code"] == UNAVAILABLE):
+        raise Differ(what, request, ours, theirs)
+    return theirs
