@@ -50,7 +50,7 @@ def main(show):
     # One disk is slow, the entries take most of their memory, and a node that should
     # have joined has created a cluster of its own.
     slow = next(node for node in cluster.live if node.id != leader)
-    strace = delay_syncs(show, slow)
+    strace = delay_syncs(show, slow.process)
     fill(first)
     other = show.cluster(name="other", data=True)
     stray = other.start("--discovery", "none", slot=MANAGERS, bind="127.0.9.1", role="manager")
@@ -87,14 +87,14 @@ def tool(show, what, *files, stdin=None):
     show.must(done.returncode == 0, f"promtool check {what}{wrong}")
 
 
-def start_prometheus(show):
-    """Starts it with the file of alerts; returns the file with its targets."""
+def start_prometheus(show, rules=OBSERVABILITY / "alerts.yaml"):
+    """Starts it with a file of alerts; returns the file with its targets."""
     targets, config = show.dir / "targets.json", show.dir / "prometheus.json"
     targets.write_text("[]")
     # JSON is YAML, too.
     config.write_text(json.dumps({
         "global": {"scrape_interval": "1s"},
-        "rule_files": [str(OBSERVABILITY / "alerts.yaml")],
+        "rule_files": [str(rules)],
         "scrape_configs": [{"job_name": "dui", "file_sd_configs": [{"files": [str(targets)], "refresh_interval": "1s"}]}],
     }))
     show.spawn([lab.shutil.which("prometheus"), f"--config.file={config}", f"--storage.tsdb.path={show.dir / 'tsdb'}",
@@ -165,11 +165,11 @@ def dashboard(show, live):
               f"{count - len(lacking)} of {count} queries of the dashboard have data{lab.listed(lacking)}")
 
 
-def delay_syncs(show, node):
-    """Makes each sync of a node take longer, until the returned process ends."""
+def delay_syncs(show, process, delay_us=SLOW_SYNC_US):
+    """Makes each sync of a process take longer, until the returned process ends."""
     log = show.dir / "strace.log"
-    strace = show.spawn([lab.shutil.which("strace"), "-f", "-p", node.process.pid, "-o", "/dev/null",
-                         "-e", "trace=fsync,fdatasync", "-e", f"inject=fsync,fdatasync:delay_exit={SLOW_SYNC_US}"],
+    strace = show.spawn([lab.shutil.which("strace"), "-f", "-p", process.pid, "-o", "/dev/null",
+                         "-e", "trace=fsync,fdatasync", "-e", f"inject=fsync,fdatasync:delay_exit={delay_us}"],
                         log=str(log))
     until("strace is attached", lambda: log.exists() and "attached" in log.read_text(), 10)
     return strace
