@@ -15,7 +15,7 @@ type RecoveredCluster struct {
 	RecoveredFrom string `json:"recovered_from"`
 	// RevisionBefore is the revision of the earlier state.
 	RevisionBefore uint64 `json:"revision_before"`
-	// Revision is the fencing token of the first leader. It is at least 2^40 higher.
+	// Revision is the fencing token of the first leader. It is higher than all earlier ones.
 	Revision uint64 `json:"revision"`
 	// RecordsUnknown is the number of log records in the new cluster that were perhaps not
 	// committed before. It is 0 for a backup.

@@ -51,7 +51,7 @@ class Fixtures(Story):
         for host in fleet.hosts:
             fleet.lead(host)
             self.answers(fleet, host, old["consistent"])
-        self.assertGreater(fleet.get(first, "/v1/leader")["revision"], old["leader"]["revision"] + 2**40)
+        self.assertGreater(fleet.get(first, "/v1/leader")["revision"], old["leader"]["revision"] + 2**16)
         self.assertGreater(fleet.put(first, "new", b"1"), old["revision"])
         self.leases_own_their_entries(fleet, first, old)
 

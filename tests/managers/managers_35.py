@@ -119,8 +119,8 @@ class Town:
         _, leader, cluster, token, votes = net.wait_for(what, agreed, 60)
         self.show.must(token >= self.token, f"{what}: {leader} leads with token {token}, {', '.join(votes)} vote")
         if recovered:
-            self.show.must(cluster != self.id and token >= self.token + 2**40,
-                           f"{what}: a new cluster, tokens 2^40 above")
+            self.show.must(cluster != self.id and self.token + 2**16 <= token < 10**14,
+                           f"{what}: a new cluster, higher tokens with at most 14 digits")
         elif self.id:
             self.show.must(cluster == self.id, f"{what}: cluster {cluster[:8]}")
         self.id, self.token = cluster, token

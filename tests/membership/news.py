@@ -210,7 +210,7 @@ def recovered(stage):
         return new[0] if len(new) == len(told) and new[0]["revision"] > before["revision"] else None
     after = net.wait_for("the workers follow the recovered cluster", follow, 10)
     stage.must(after["cluster_id"] != before["cluster_id"], f"it is another cluster: {short(after)}")
-    stage.must(before["revision"] + (1 << 40) < after["revision"] < 1 << 53, f"token {after['revision']}")
+    stage.must(before["revision"] + (1 << 16) < after["revision"] < 1 << 53, f"token {after['revision']}")
 
 
 @case("a packet that says that a node is forgotten ends nobody, and `dui forget` still does")

@@ -12,6 +12,7 @@ mod life;
 mod link;
 #[cfg(test)]
 mod link_tests;
+mod migrator;
 mod process;
 mod readiness;
 mod record;

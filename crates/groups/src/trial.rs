@@ -25,7 +25,7 @@ use crate::supervisor::supervise;
 use crate::theme::Theme;
 use crate::waiting::{broken, until};
 use crate::world::{FOUNDERS, MANAGERS, World};
-use crate::{lessee, rolling, small_disk, upgrade};
+use crate::{lessee, migrator, rolling, small_disk, upgrade};
 
 const CLIENTS: usize = 4;
 const LESSEES: i64 = 2;
@@ -139,6 +139,7 @@ async fn run(world: &Arc<World>) -> Result<(), Broken> {
     }
     if world.theme == Theme::Upgrade {
         clients.push(spawn(upgrade::happen(world.clone())));
+        clients.push(spawn(migrator::work(world.clone())));
     }
     if world.theme == Theme::Rolling {
         rolling::happen(world).await?;

@@ -11,16 +11,12 @@ use prost::Message;
 
 use crate::error::Error;
 use crate::keys::Keys;
+use crate::limits::Limits;
 use crate::nesting::NESTING_MAX;
 use crate::request::{
-    Change, DeleteRangeRequest, Operation, PutRequest, RangeRequest, RequestOp, TxnRequest,
+    Change, Compare, CompareTarget, DeleteRangeRequest, Operand, Operation, PutRequest,
+    RangeRequest, RequestOp, TxnRequest,
 };
-
-/// The largest request, in bytes.
-pub const REQUEST_BYTES_MAX: usize = 1_536 * 1_024;
-/// The largest number of operations in each branch of a transaction. The same limit applies
-/// to its conditions.
-const OPERATIONS_MAX: usize = 128;
 
 impl Change {
     /// Returns an error if the change is invalid. The leader calls this before it writes
@@ -29,6 +25,14 @@ impl Change {
     /// # Errors
     /// [`Error`], as etcd reports it.
     pub fn check(&self) -> Result<(), Error> {
+        self.check_within(Limits::default())
+    }
+
+    /// Like [`Self::check`], with other limits.
+    ///
+    /// # Errors
+    /// [`Error`], as etcd reports it.
+    pub fn check_within(&self, limits: Limits) -> Result<(), Error> {
         if !self.nests_within(NESTING_MAX) {
             return Err(Error::TooManyOperations);
         }
@@ -42,13 +46,20 @@ impl Change {
                 delete.encoded_len()
             }
             Change::Txn(txn) => {
-                txn.check()?;
+                txn.check_within(limits)?;
                 txn.encoded_len()
             }
-            Change::Once(once) => return once.change.as_ref().map_or(Ok(()), Change::check),
+            Change::Once(once) => {
+                return once
+                    .change
+                    .iter()
+                    .try_for_each(|it| it.check_within(limits));
+            }
+            // These have a few bytes, and must work under any limit.
+            Change::Compact(_) | Change::Grant(_) | Change::Revoke(_) | Change::Alarm(_) => 0,
             other => other.encoded_len(),
         };
-        match bytes > REQUEST_BYTES_MAX {
+        match bytes > limits.request_bytes() {
             true => Err(Error::TooLarge),
             false => Ok(()),
         }
@@ -90,10 +101,26 @@ impl TxnRequest {
     /// # Errors
     /// [`Error`], as etcd reports it.
     pub fn check(&self) -> Result<(), Error> {
-        self.check_operations(OPERATIONS_MAX)?;
+        self.check_within(Limits::default())
+    }
+
+    pub(crate) fn check_within(&self, limits: Limits) -> Result<(), Error> {
+        self.check_operations(limits.operations())?;
         Writes::of(&self.success)?;
         Writes::of(&self.failure)?;
         Ok(())
+    }
+
+    /// Removes each operand that belongs to another target than its condition has. Etcd reads such
+    /// an operand as 0. The store reads it as a number of any target, and must go on doing so for
+    /// the records of older logs.
+    pub fn normalize(&mut self) {
+        self.compare.iter_mut().for_each(Compare::normalize);
+        for operation in self.success.iter_mut().chain(&mut self.failure) {
+            if let Some(Operation::Txn(nested)) = &mut operation.request {
+                nested.normalize();
+            }
+        }
     }
 
     /// Checks the length of each branch and of the list of conditions. The limit for each is
@@ -117,6 +144,22 @@ impl TxnRequest {
             }
         }
         Ok(())
+    }
+}
+
+impl Compare {
+    fn normalize(&mut self) {
+        let target = self.target();
+        self.operand.take_if(|operand| {
+            target
+                != match operand {
+                    Operand::Version(_) => CompareTarget::Version,
+                    Operand::CreateRevision(_) => CompareTarget::Create,
+                    Operand::ModRevision(_) => CompareTarget::Mod,
+                    Operand::Value(_) => CompareTarget::Value,
+                    Operand::Lease(_) => CompareTarget::Lease,
+                }
+        });
     }
 }
 
@@ -176,9 +219,8 @@ impl<'a> Writes<'a> {
 #[derive(Default)]
 struct Deletions<'a> {
     keys: BTreeSet<&'a [u8]>,
-    /// Maps the first key of each range to the exclusive end of that range. The end is
-    /// `None` if the range is unbounded.
-    ranges: BTreeMap<&'a [u8], Option<&'a [u8]>>,
+    /// Maps the first key of each range to the exclusive end of that range.
+    ranges: BTreeMap<&'a [u8], &'a [u8]>,
 }
 
 impl<'a> Deletions<'a> {
@@ -187,9 +229,9 @@ impl<'a> Deletions<'a> {
             Keys::One(key) => {
                 self.keys.insert(key);
             }
-            Keys::Between(first, end) if first < end => self.add_range(first, Some(end)),
-            Keys::Between(..) => {}
-            Keys::From(first) => self.add_range(first, None),
+            Keys::Between(first, end) if first < end => self.add_range(first, end),
+            // Etcd's check takes the end of an open range literally, which makes the range empty.
+            Keys::Between(..) | Keys::From(_) => {}
         }
     }
 
@@ -200,27 +242,26 @@ impl<'a> Deletions<'a> {
         }
     }
 
-    fn add_range(&mut self, mut first: &'a [u8], mut end: Option<&'a [u8]>) {
+    fn add_range(&mut self, mut first: &'a [u8], mut end: &'a [u8]) {
         while let Some((other, other_end)) = self.last_range(end)
-            && other_end.is_none_or(|other_end| other_end >= first)
+            && other_end >= first
         {
             self.ranges.remove(other);
             first = first.min(other);
-            end = end.zip(other_end).map(|(one, other)| one.max(other));
+            end = end.max(other_end);
         }
         self.ranges.insert(first, end);
     }
 
     fn contain(&self, key: &[u8]) -> bool {
-        let range = self.last_range(Some(key));
-        let is_within = range.is_some_and(|(_, end)| end.is_none_or(|end| key < end));
+        let range = self.last_range(key);
+        let is_within = range.is_some_and(|(_, end)| key < end);
         is_within || self.keys.contains(key)
     }
 
-    /// Returns the last range that begins at or before `key`. If `key` is `None`, returns
-    /// the last of all ranges.
-    fn last_range(&self, key: Option<&[u8]>) -> Option<(&'a [u8], Option<&'a [u8]>)> {
-        let to: Bound<&[u8]> = key.map_or(Bound::Unbounded, Bound::Included);
+    /// Returns the last range that begins at or before `key`.
+    fn last_range(&self, key: &[u8]) -> Option<(&'a [u8], &'a [u8])> {
+        let to = Bound::Included(key);
         let mut ranges = self.ranges.range::<[u8], _>((Bound::Unbounded, to));
         ranges.next_back().map(|(first, end)| (*first, *end))
     }
@@ -231,7 +272,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::request::Compare;
+    use crate::limits::REQUEST_BYTES_MAX;
 
     fn op(operation: Operation) -> RequestOp {
         RequestOp {
@@ -276,7 +317,6 @@ mod tests {
             vec![put("a"), put("a")],
             vec![put("a"), delete("a", "")],
             vec![delete("a", "c"), put("b")],
-            vec![delete("a", "\0"), put("z")],
             vec![put("a"), nested(vec![put("a")], vec![])],
             vec![
                 nested(vec![put("a")], vec![]),
@@ -295,6 +335,7 @@ mod tests {
             vec![nested(vec![put("a")], vec![put("a")])],
             vec![nested(vec![delete("a", "b")], vec![put("a")])],
             vec![delete("c", "a"), put("b")],
+            vec![delete("y", "\0"), put("z")],
         ] {
             assert_eq!(check(once.clone()), Ok(()), "{once:?}");
         }
@@ -320,6 +361,19 @@ mod tests {
             ..TxnRequest::default()
         };
         assert_eq!(txn.check(), Err(Error::TooManyOperations));
+    }
+
+    #[test]
+    fn other_limits_admit_more_or_less() {
+        let puts = (0..129).map(|n| put(&n.to_string())).collect();
+        let txn = Change::Txn(TxnRequest {
+            success: puts,
+            ..TxnRequest::default()
+        });
+        assert_eq!(txn.check_within(Limits::new(4_096, 129)), Ok(()));
+        let small = Limits::new(100, 129);
+        assert_eq!(txn.check_within(small), Err(Error::TooLarge));
+        assert_eq!(Limits::new(usize::MAX, usize::MAX), Limits::HIGHEST);
     }
 
     #[test]
@@ -364,7 +418,7 @@ mod tests {
                 prop_assert_eq!(deletions.contain(key), expected, "{:?}", key);
             }
             let all: Vec<_> = deletions.ranges.iter().collect();
-            prop_assert!(all.windows(2).all(|pair| pair[0].1.is_some_and(|end| end < *pair[1].0)));
+            prop_assert!(all.windows(2).all(|pair| pair[0].1 < pair[1].0));
         }
     }
 }

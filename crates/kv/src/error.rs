@@ -18,7 +18,7 @@ pub enum Error {
     /// The request contains a lease, but also sets `ignore_lease`.
     #[error("etcdserver: lease is provided")]
     LeaseProvided,
-    /// A transaction has more than 128 operations, or is nested deeper than
+    /// A transaction has more operations than [`Limits`](crate::Limits) allow, or is nested deeper than
     /// [`NESTING_MAX`](crate::NESTING_MAX).
     #[error("etcdserver: too many operations in txn request")]
     TooManyOperations,
@@ -29,7 +29,7 @@ pub enum Error {
     /// A transaction writes one key twice.
     #[error("etcdserver: duplicate key given in txn request")]
     DuplicateKey,
-    /// The request is larger than 1.5 MiB.
+    /// The request is larger than [`Limits`](crate::Limits) allow.
     #[error("etcdserver: request is too large")]
     TooLarge,
     /// This revision was compacted.

@@ -6,6 +6,7 @@
 
 use prost::Message;
 
+use crate::adoption::AdoptedLease;
 use crate::error::Error;
 use crate::response::LeaseTtl;
 use crate::sequence::Sequence;
@@ -97,6 +98,23 @@ impl Leases {
             granted_ms: now_ms,
         });
         Ok(LeaseTtl { id, ttl })
+    }
+
+    /// Takes over a lease of another store. It replaces a lease with the same id.
+    pub(crate) fn adopt(&mut self, adopted: &AdoptedLease, now_ms: u64) -> Result<(), Error> {
+        let AdoptedLease { id, ttl, left } = *adopted;
+        self.remove(id);
+        let LeaseTtl { ttl, .. } = self.grant(id, ttl, now_ms)?;
+        if (1..ttl).contains(&left) {
+            self.remove(id);
+            self.add(Lease {
+                id,
+                ttl,
+                ends_ms: end(left, now_ms),
+                granted_ms: now_ms,
+            });
+        }
+        Ok(())
     }
 
     /// Adds a lease. Its id must not be in use.

@@ -7,11 +7,8 @@
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 
 use crate::error::Error;
+use crate::limits::Limits;
 use crate::request::{Once, TxnRequest};
-
-/// The largest number of conditions and operations in a transaction, including its nested
-/// transactions. Each single list is limited to 128 items, see [`TxnRequest::check`].
-const PARTS_MAX: usize = 1_024;
 
 /// The kinds of Protobuf message that can contain conditions or operations.
 #[derive(Clone, Copy)]
@@ -29,7 +26,15 @@ impl TxnRequest {
     /// # Errors
     /// [`Error::TooManyOperations`].
     pub fn check_bytes(bytes: &[u8]) -> Result<(), Error> {
-        check(Kind::Txn, bytes)
+        Self::check_bytes_within(bytes, Limits::default())
+    }
+
+    /// Like [`Self::check_bytes`], with other limits.
+    ///
+    /// # Errors
+    /// [`Error::TooManyOperations`].
+    pub fn check_bytes_within(bytes: &[u8], limits: Limits) -> Result<(), Error> {
+        check(Kind::Txn, bytes, limits)
     }
 }
 
@@ -39,11 +44,19 @@ impl Once {
     /// # Errors
     /// [`Error::TooManyOperations`].
     pub fn check_bytes(bytes: &[u8]) -> Result<(), Error> {
-        check(Kind::Operation, bytes)
+        Self::check_bytes_within(bytes, Limits::default())
+    }
+
+    /// Like [`Self::check_bytes`], with other limits.
+    ///
+    /// # Errors
+    /// [`Error::TooManyOperations`].
+    pub fn check_bytes_within(bytes: &[u8], limits: Limits) -> Result<(), Error> {
+        check(Kind::Operation, bytes, limits)
     }
 }
 
-fn check(kind: Kind, bytes: &[u8]) -> Result<(), Error> {
+fn check(kind: Kind, bytes: &[u8], limits: Limits) -> Result<(), Error> {
     let mut parts = 0;
     let mut open = vec![(kind, bytes)];
     while let Some((kind, message)) = open.pop() {
@@ -55,7 +68,7 @@ fn check(kind: Kind, bytes: &[u8]) -> Result<(), Error> {
                 _ => continue,
             };
             parts += 1;
-            if parts > PARTS_MAX {
+            if parts > limits.parts() {
                 return Err(Error::TooManyOperations);
             }
             open.push((kind, part));
@@ -104,16 +117,16 @@ mod tests {
     #[test]
     fn a_transaction_is_too_long_with_all_that_is_nested_in_it() {
         let too_long = Err(Error::TooManyOperations);
-        assert_eq!(check(&txn(512, None)), Ok(()));
-        assert_eq!(check(&txn(513, None)), too_long);
+        assert_eq!(check(&txn(4_096, None)), Ok(()));
+        assert_eq!(check(&txn(4_097, None)), too_long);
         let nested = |operations| Some(Operation::Txn(txn(operations, None)));
-        assert_eq!(check(&txn(10, nested(40))), Ok(()));
-        assert_eq!(check(&txn(10, nested(60))), too_long);
+        assert_eq!(check(&txn(10, nested(400))), Ok(()));
+        assert_eq!(check(&txn(10, nested(420))), too_long);
     }
 
     #[test]
     fn a_transaction_with_an_id_has_the_same_limit() {
-        for (operations, expected) in [(500, Ok(())), (520, Err(Error::TooManyOperations))] {
+        for (operations, expected) in [(4_000, Ok(())), (4_200, Err(Error::TooManyOperations))] {
             let id = RequestId {
                 series: 1,
                 number: 1,

@@ -8,6 +8,7 @@
 //! Requests, responses and errors have the same encoding as in etcd's API. This crate uses
 //! no clock, no socket, no file and no thread.
 
+mod adoption;
 mod answers;
 mod check;
 mod clock;
@@ -15,6 +16,7 @@ mod error;
 mod keys;
 mod leases;
 mod length;
+mod limits;
 mod nesting;
 mod query;
 mod record;
@@ -26,10 +28,11 @@ mod txn;
 mod versions;
 mod watch;
 
-pub use check::REQUEST_BYTES_MAX;
+pub use adoption::{ADOPTED_REVISION_MAX, AdoptedLease, Adoption, Entry};
 pub use clock::Clock;
 pub use error::Error;
 pub use keys::Keys;
+pub use limits::{Limits, REQUEST_BYTES_MAX};
 pub use nesting::NESTING_MAX;
 pub use query::{Answer, Pieces, Query};
 pub use record::{KeyValue, Record};

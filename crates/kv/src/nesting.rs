@@ -36,7 +36,7 @@ impl Change {
 }
 
 impl TxnRequest {
-    fn nests_within(&self, levels: usize) -> bool {
+    pub(crate) fn nests_within(&self, levels: usize) -> bool {
         let mut operations = self.success.iter().chain(&self.failure);
         operations.all(|operation| match &operation.request {
             Some(Operation::Txn(txn)) => levels > 0 && txn.nests_within(levels - 1),

@@ -27,6 +27,10 @@ pub(crate) fn check_put(
     if put.lease != 0 && leases.get(put.lease).is_none() {
         return Err(Error::LeaseNotFound);
     }
+    check_kept(versions, put)
+}
+
+fn check_kept(versions: &Versions, put: &PutRequest) -> Result<(), Error> {
     let keeps = put.ignore_value || put.ignore_lease;
     if keeps && versions.get(&put.key).is_none() {
         return Err(Error::KeyNotFound);
@@ -71,7 +75,15 @@ pub(crate) fn run(
 ) -> Result<Response, Error> {
     let mut results = Vec::new();
     evaluate(versions, txn, &mut results);
-    check(versions, leases, txn, &mut results.iter().copied())?;
+    // Of several faults, etcd reports that of a put first, and a missing key before a missing lease.
+    check(txn, &mut results.iter().copied(), &|it| match it {
+        Operation::Put(put) => check_kept(versions, put).and(check_put(versions, leases, put)),
+        _ => Ok(()),
+    })?;
+    check(txn, &mut results.iter().copied(), &|it| match it {
+        Operation::Range(range) => versions.check(range.revision),
+        _ => Ok(()),
+    })?;
     Ok(execute(versions, txn, &mut results.iter().copied()))
 }
 
@@ -146,19 +158,17 @@ fn evaluate(versions: &Versions, txn: &TxnRequest, results: &mut Vec<bool>) {
     }
 }
 
+/// Applies `rule` to each operation that will run.
 fn check<Results: Iterator<Item = bool>>(
-    versions: &Versions,
-    leases: &Leases,
     txn: &TxnRequest,
     results: &mut Results,
+    rule: &impl Fn(&Operation) -> Result<(), Error>,
 ) -> Result<(), Error> {
     let succeeded = results.next() == Some(true);
-    for operation in branch(txn, succeeded) {
-        match &operation.request {
-            Some(Operation::Range(range)) => versions.check(range.revision)?,
-            Some(Operation::Put(put)) => check_put(versions, leases, put)?,
-            Some(Operation::Txn(nested)) => check(versions, leases, nested, results)?,
-            Some(Operation::Delete(_)) | None => {}
+    for operation in branch(txn, succeeded).iter().flat_map(|it| &it.request) {
+        match operation {
+            Operation::Txn(nested) => check(nested, results, rule)?,
+            other => rule(other)?,
         }
     }
     Ok(())

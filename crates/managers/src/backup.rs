@@ -150,6 +150,11 @@ impl Backup {
     }
 }
 
+/// Whether a file that begins with these bytes is a backup. It takes 8 bytes to tell.
+pub fn is_backup(beginning: &[u8]) -> bool {
+    beginning.starts_with(MAGIC)
+}
+
 /// Reads a backup from a file, piece by piece. If the file is not a valid backup, the error is
 /// reported at the end, by [`Self::finish`].
 #[derive(Debug, Default)]
@@ -212,6 +217,18 @@ impl Loading {
         self.body.as_ref()?;
         let fields = Proto::decode(self.head.get(CHECK.end..)?).ok()?;
         Some((fields.name, fields.revision))
+    }
+
+    /// The revision of the consistent entries. `None` until their beginning is read, and if no
+    /// client has ever written one.
+    pub fn entries_revision(&self) -> Option<i64> {
+        self.body.as_ref()?.state.as_ref().ok()?.entries_revision()
+    }
+
+    /// The length of the whole file, as its header states it.
+    pub fn announced_bytes(&self) -> Option<u64> {
+        let length = self.head.get(16..)?.first_chunk()?;
+        Some(u64::from_be_bytes(*length).saturating_add(CHECK.end as u64))
     }
 
     /// Returns the backup. Call this after the last piece.

@@ -20,8 +20,10 @@ impl ClusterVersion {
     /// Every manager announces its version, refuses what it cannot read whole, and compares its
     /// copy with the others.
     pub const ANNOUNCED: Self = Self(3);
+    /// The store [adopts](dui_kv::Adoption) entries with their revisions.
+    pub const ADOPTION: Self = Self(4);
     /// The newest version that this build knows.
-    pub const NEWEST: Self = Self::ANNOUNCED;
+    pub const NEWEST: Self = Self::ADOPTION;
 }
 
 impl fmt::Display for ClusterVersion {
@@ -38,6 +40,9 @@ impl Command {
             | Command::Elected { .. }
             | Command::View { .. }
             | Command::Demote { .. } => (ClusterVersion::FIRST, "elections and views"),
+            Command::Kv(command) if command.change.iter().any(|it| it.is_adoption()) => {
+                (ClusterVersion::ADOPTION, "migration with revisions")
+            }
             Command::Kv(_) => (ClusterVersion::ENTRIES, "consistent entries"),
         }
     }

@@ -771,7 +771,7 @@ class RecoveredCluster:
     """A new cluster that one manager has created alone, from the state of an earlier cluster.
 
     `recovered_from` is the id of the earlier cluster, and `revision_before` the revision of its
-    state. `revision` is the fencing token of the first leader. It is at least 2^40 higher.
+    state. `revision` is the fencing token of the first leader. It is higher than all earlier ones.
     `records_unknown` is the number of log records that were perhaps not committed before. It is
     0 for a backup.
     """

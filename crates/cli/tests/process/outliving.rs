@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use crate::cluster::{Cluster, Node, dui, eventually, output, stderr, stdout};
 use crate::locking::{Running, command};
 
-/// A recovery or a restore increases the revision by at least this amount.
+/// A recovery or a restore gives a higher revision than this.
 const RAISE: u64 = 1 << 40;
 
 /// A cluster whose managers have data directories.

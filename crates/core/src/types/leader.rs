@@ -33,7 +33,7 @@ pub const LEADER_NUMBER_MAX: u64 = 1 << 62;
 const STEP_MAX: u64 = 1 << 20;
 /// The highest revision and term that a node accepts in its first `LeaderNews`. A cluster starts
 /// with a revision of at most 1,024 times the wall clock in ms, which is about 2^51. Each recovery
-/// of the cluster adds 2^40. So a real cluster stays below this limit for at least a thousand
+/// of such a cluster adds about 2^40. So a real cluster stays below this limit for at least a thousand
 /// recoveries.
 const FIRST_MAX: u64 = 1 << 52;
 

@@ -7,6 +7,8 @@ use crate::txn;
 
 /// Copying this many bytes takes about as long as visiting one key.
 const BYTES_PER_KEY: usize = 4 << 10;
+/// The size of a small entry in an adoption.
+const ADOPTED_BYTES: usize = 64;
 
 impl Store {
     /// About how many keys [`Self::apply`] visits for this command, if it is the next one. A visit
@@ -19,6 +21,9 @@ impl Store {
     fn cost_at(&self, change: &Change, now_ms: u64) -> usize {
         let of_lease = |id: &i64| 1 + self.versions.count_leased(*id);
         1 + match change {
+            Change::Put(put) if change.is_adoption() => {
+                put.value.len() / ADOPTED_BYTES + self.versions.history_len()
+            }
             Change::Put(put) => self.cost_of_put(put),
             Change::Delete(delete) => self.cost_of_delete(delete),
             Change::Txn(request) => {

@@ -6,12 +6,14 @@
 //! [`Change::check`]). The store does not validate the request again. So all managers keep
 //! identical stores, even if they run versions of dui with different validation rules.
 
+mod adopt;
 mod alarms;
 mod cost;
 mod due;
 mod sizes;
 mod snapshot;
 
+use crate::adoption::Adoption;
 use crate::answers::Answers;
 use crate::error::Error;
 use crate::keys::Keys;
@@ -36,9 +38,7 @@ const QUOTA_BYTES: u64 = 2 << 30;
 const FREE: u64 = 16;
 /// Each key and each lease uses this many extra bytes of the quota.
 const ITEM_BYTES: u64 = 64;
-/// The number that is added to the revision when a cluster is restored from a copy of the store.
-/// The old cluster might have used higher revisions than the copy has, and a revision must never be
-/// used twice.
+/// The least number that [`Store::continued`] adds to the revision.
 const RAISE: i64 = 1 << 40;
 /// The maximum number of keys that a writing transaction may read or compare. Every manager visits
 /// these keys when it applies the transaction, and later writes wait meanwhile.
@@ -224,6 +224,20 @@ impl Store {
         })
     }
 
+    /// Like [`Self::lease`], but a lease that has run out and is not removed yet has 0 s left. A
+    /// renewal can still save it.
+    pub fn lease_until_removed(&self, id: i64, now_ms: u64) -> Option<LeaseLeft> {
+        self.leases.get(id).map(|lease| LeaseLeft {
+            left: (lease.ends_ms.saturating_sub(now_ms) / 1_000) as i64,
+            ttl: lease.ttl,
+        })
+    }
+
+    /// The number of keys at the newest revision.
+    pub fn key_count(&self) -> usize {
+        self.versions.places(Keys::ALL).len()
+    }
+
     /// The time at which a lease was granted, on the managers' common `Clock`. `None` if the lease
     /// does not exist.
     pub fn granted_ms(&self, lease: i64) -> Option<u64> {
@@ -268,22 +282,31 @@ impl Store {
 
     /// Prepares this copy of the store for a new cluster, after the old cluster was lost.
     ///
-    /// The copy might lack the last changes of the old cluster. So this function raises the
-    /// revision above any revision that the old cluster could have reached. The new revision is
-    /// `least` or higher. The function also compacts all earlier revisions, so that clients cannot
-    /// confuse changes of the two clusters.
+    /// The copy might lack the last changes of the old cluster. So `revision` must be above any
+    /// revision that the old cluster could have reached. All earlier revisions are compacted, so
+    /// that clients cannot confuse changes of the two clusters.
     ///
     /// The copy might also lack lease renewals. So every lease is reset to its full time to live.
     #[must_use]
-    pub fn continued(mut self, least: i64) -> Self {
+    pub fn continued_at(mut self, revision: i64) -> Self {
         self.leases = self.leases.renewed(self.now_ms);
-        let revision = self.revision().saturating_add(RAISE).max(least);
-        self.versions.raise(revision);
+        let next = self.revision().saturating_add(1);
+        self.versions.raise(revision.max(next));
         self
+    }
+
+    /// Like [`Self::continued_at`], but the revision rises by at least 2^40.
+    #[must_use]
+    pub fn continued(self, least: i64) -> Self {
+        let revision = self.revision().saturating_add(RAISE).max(least);
+        self.continued_at(revision)
     }
 
     fn change(&mut self, change: &Change) -> Result<Response, Error> {
         let body = match change {
+            Change::Put(put) if let Some(adoption) = Adoption::of(put) => {
+                return self.adopt(&adoption);
+            }
             Change::Put(put) => {
                 self.admit(item_bytes(put) as u64)?;
                 txn::check_put(&self.versions, &self.leases, put)?;

@@ -217,6 +217,11 @@ impl Loading {
         self.place
     }
 
+    /// The revision of the store. `None` before the first part.
+    pub fn revision(&self) -> Option<i64> {
+        self.head.as_ref().map(|head| head.counts.revision)
+    }
+
     /// Reads the next part.
     ///
     /// # Errors

@@ -10,6 +10,7 @@
 //! A key that was written only once is not in `older`. A request for the newest state reads only
 //! `current`. So old versions do not slow down such a request.
 
+mod adopt;
 mod all;
 mod changes;
 mod hash;
@@ -203,12 +204,17 @@ impl Versions {
     /// Moves `record` to `older`, and removes it from `leased`. Call this when a newer version or a
     /// deletion has replaced `record`.
     fn retire(&mut self, record: Record) {
+        self.detach(&record);
+        self.keep_old(record);
+    }
+
+    /// Removes `record` from `leased`.
+    fn detach(&mut self, record: &Record) {
         let fields = record.fields();
         if fields.lease != 0 {
             let place = self.place_of_lease(fields.lease, fields.key);
             self.leased.remove(place);
         }
-        self.keep_old(record);
     }
 
     fn keep_old(&mut self, record: Record) {

@@ -13,7 +13,7 @@ use crate::sequence::Sequence;
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct Counts {
     #[prost(int64, tag = "1")]
-    revision: i64,
+    pub(crate) revision: i64,
     #[prost(int64, tag = "2")]
     compacted: i64,
     /// Number of changes in the history.

@@ -255,15 +255,34 @@ impl Model {
     }
 
     fn check_txn(&self, txn: &TxnRequest) -> Result<(), Error> {
-        for operation in self.begin().branch(txn) {
-            match &operation.request {
-                Some(Operation::Range(range)) => self.check_revision(range.revision)?,
-                Some(Operation::Put(put)) => self.check_put(put)?,
-                Some(Operation::Txn(nested)) => self.check_txn(nested)?,
-                _ => {}
+        let operations = self.chosen(txn);
+        for operation in &operations {
+            if let Operation::Put(put) = operation {
+                let without_lease = PutRequest {
+                    lease: 0,
+                    ..put.clone()
+                };
+                self.check_put(&without_lease).and(self.check_put(put))?;
+            }
+        }
+        for operation in &operations {
+            if let Operation::Range(range) = operation {
+                self.check_revision(range.revision)?;
             }
         }
         Ok(())
+    }
+
+    /// The operations that will run.
+    fn chosen(&self, txn: &TxnRequest) -> Vec<Operation> {
+        let mut all = Vec::new();
+        for operation in self.begin().branch(txn) {
+            match &operation.request {
+                Some(Operation::Txn(nested)) => all.extend(self.chosen(nested)),
+                other => all.extend(other.clone()),
+            }
+        }
+        all
     }
 }
 

@@ -52,6 +52,11 @@ impl Loading {
         }
     }
 
+    /// The revision of the consistent entries. `None` until their first part is read.
+    pub fn entries_revision(&self) -> Option<i64> {
+        self.kv.revision()
+    }
+
     /// Returns the state. Call this after the last piece.
     ///
     /// # Errors

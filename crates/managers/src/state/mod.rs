@@ -8,6 +8,7 @@
 mod command;
 pub mod format;
 mod loading;
+mod revisions;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -19,25 +20,12 @@ use crate::ids::ClusterId;
 use crate::version::ClusterVersion;
 pub use command::{Command, Gone, Outcome, VIEW_CHANGES_MAX, ViewMember};
 pub use loading::Loading;
+use revisions::{EPOCH_MS, RAISE_MIN, increased};
+pub use revisions::{RAISE, revision_after};
 
 /// The maximum number of views that the state keeps. Nodes that were offline need old
 /// views to catch up.
 pub const VIEWS_MAX: usize = 1_024;
-/// How much the revision increases when an operator creates a new cluster from a copy of the state.
-/// The increase is large because the copy might be old, and fencing tokens must never decrease.
-pub const RAISE: u64 = 1 << 40;
-/// The smallest increase of the revision in a recovery. A manager of an in-memory cluster can miss
-/// some revisions. The code assumes that it misses fewer revisions than this value. A recovery
-/// fails if the remaining range of revisions is less than twice this value.
-const RAISE_MIN: u64 = 1 << 20;
-
-/// To convert a time in ms to a revision, shift it left by this number of bits. This allows 2^10
-/// revisions per millisecond.
-const PER_MS_BITS: u32 = 10;
-/// 2026-01-01 UTC, in ms since the Unix epoch. A recovery increases the revision in proportion to
-/// the time since this date. A recent date keeps the increase small. This matters because JSON
-/// numbers are exact only up to 2^53.
-const EPOCH_MS: u64 = 1_767_225_600_000;
 
 /// The leader, and the revision of its election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -141,23 +129,11 @@ impl State {
         &self.kv
     }
 
-    /// Returns the first revision for a new cluster that an operator creates from this state.
-    /// `wall_ms` is the current Unix time in ms. The result is higher than all revisions of this
-    /// cluster, and higher than `above`. Returns `None` if such a revision would be too close to
-    /// the upper limit.
-    ///
-    /// An operator might restore the same backup twice, for example if the first restored cluster
-    /// is lost too. The second cluster must have higher revisions than the first, even if no node
-    /// remembers those revisions. To achieve this, the result grows with the current time. It grows
-    /// faster than the revision of a running cluster.
+    /// Returns the first revision for a new cluster that an operator creates from this state, for
+    /// its elections and for its entries. It is higher than `above`. See [`revision_after`].
     pub fn raised(&self, above: u64, wall_ms: u64) -> Option<u64> {
-        let clock = |ms: u64| ms.saturating_mul(1 << PER_MS_BITS);
-        let known = self.revision.max(above);
-        let later = RAISE.saturating_add(clock(wall_ms.saturating_sub(EPOCH_MS)));
-        // Limit the revision that is derived from the time. Then enough revisions remain even if
-        // the clock is far ahead.
-        let by_clock = clock(wall_ms).min(LEADER_NUMBER_MAX / 2);
-        Some(increased(known, later)?.max(by_clock))
+        let entries = self.kv.revision().unsigned_abs();
+        revision_after(self.revision.max(entries).max(above), wall_ms)
     }
 
     /// Returns the first revision for a new cluster, like [`Self::raised`]. This function is for a
@@ -189,20 +165,52 @@ impl State {
     /// Returns the first state of a new cluster that `me` creates alone. The new cluster replaces
     /// the cluster `origin`, and `self` is the last state of `origin`. The new cluster has no
     /// leader yet, and begins at `revision`. If an operator had excluded `me` from voting, this
-    /// exclusion is removed.
+    /// exclusion is removed. The consistent entries begin at the revision `entries`.
     #[must_use]
-    pub fn continued(mut self, me: NodeId, origin: ClusterId, revision: u64) -> State {
+    pub fn continued_at(
+        mut self,
+        me: NodeId,
+        origin: ClusterId,
+        revision: u64,
+        entries: u64,
+    ) -> State {
         Arc::make_mut(&mut self.demoted).remove(&me);
         let earlier = self.origins.iter().copied();
         let earlier = earlier.filter(|known| *known != origin);
         let origins = earlier.chain([origin]).collect();
-        let above = revision.min(LEADER_NUMBER_MAX) as i64;
         State {
             decision: Some(Decision::Created),
             revision,
             election: None,
             origins,
-            kv: self.kv.continued(above),
+            kv: self.kv.continued_at(entries.min(LEADER_NUMBER_MAX) as i64),
+            ..self
+        }
+    }
+
+    /// Like [`Self::continued_at`]. The revision of the entries rises by at least [`RAISE`], and at
+    /// least to `revision`.
+    #[must_use]
+    pub fn continued(self, me: NodeId, origin: ClusterId, revision: u64) -> State {
+        let entries = self.kv.revision().unsigned_abs().saturating_add(RAISE);
+        self.continued_at(me, origin, revision, entries.max(revision))
+    }
+
+    /// The state of a cluster that has nothing but these consistent entries.
+    pub fn of_entries(kv: dui_kv::Store) -> State {
+        State {
+            decision: Some(Decision::Created),
+            kv,
+            ..State::default()
+        }
+    }
+
+    /// Records that clients may have seen `revision`. A cluster that is restored from the result
+    /// begins above it.
+    #[must_use]
+    pub fn having_reached(self, revision: u64) -> State {
+        State {
+            revision: self.revision.max(revision),
             ..self
         }
     }
@@ -332,13 +340,6 @@ impl State {
     fn is_created(&self) -> bool {
         self.decision == Some(Decision::Created)
     }
-}
-
-/// Adds `wanted` to `revision`, but limits the increase to half of the remaining range of
-/// revisions. Returns `None` if the increase would be less than `RAISE_MIN`.
-fn increased(revision: u64, wanted: u64) -> Option<u64> {
-    let raise = wanted.min(LEADER_NUMBER_MAX.checked_sub(revision)? / 2);
-    (raise >= RAISE_MIN).then_some(revision + raise)
 }
 
 #[cfg(test)]

@@ -37,21 +37,11 @@ impl Group {
         if needed <= self.version() || !self.raft.is_leader() || CopyBug::AssumedVersion.is_made() {
             return Ok(());
         }
-        // Managers of version 2 know no record that raises the version. So they are asked, and the
-        // command itself raises it.
-        let lacks = async |id| {
-            let answered = self
-                .network
-                .link(RaftId(id), Lane::Bulk)
-                .probe()
-                .await
-                .is_ok();
-            let is_old = self.network.peers.newest(id).is_some_and(|it| it < needed);
-            // In the middle of an upgrade from version 1, a silent manager may well run it.
-            (is_old || !answered && self.store.log.format().is_first()).then_some(id)
+        let lacking = match needed {
+            ClusterVersion::ENTRIES => self.lacking_entries().await,
+            _ => self.lacking(needed).await,
         };
-        let lacking = join_all(self.others().into_iter().map(lacks)).await;
-        let Some(id) = lacking.into_iter().flatten().next() else {
+        let Some(id) = lacking else {
             return Ok(());
         };
         let name = self
@@ -66,6 +56,30 @@ impl Group {
             needed,
             manager: name.unwrap_or_else(|| id.to_string()),
         })
+    }
+
+    /// Waits a moment for the version `needed`: a new leader raises it at once if it can. Returns a
+    /// manager that holds it back.
+    async fn lacking(&self, needed: ClusterVersion) -> Option<NodeId> {
+        let mut agreed = self.agreed.clone();
+        let raised = agreed.wait_for(|it| it.state.version() >= needed);
+        let is_raised = matches!(timeout(2 * AGAIN, raised).await, Ok(Ok(_)));
+        (!is_raised).then(|| self.holding_back().first().copied().unwrap_or(self.me()))
+    }
+
+    /// A manager that could not read consistent entries. Managers of version 2 know no record that
+    /// raises the version. So they are asked, and the first such command itself raises it.
+    async fn lacking_entries(&self) -> Option<NodeId> {
+        let lacks = async |id| {
+            let link = self.network.link(RaftId(id), Lane::Bulk);
+            let answered = link.probe().await.is_ok();
+            let newest = self.network.peers.newest(id);
+            let is_old = newest.is_some_and(|it| it < ClusterVersion::ENTRIES);
+            // In the middle of an upgrade from version 1, a silent manager may well run it.
+            (is_old || !answered && self.store.log.format().is_first()).then_some(id)
+        };
+        let lacking = join_all(self.others().into_iter().map(lacks)).await;
+        lacking.into_iter().flatten().next()
     }
 
     /// Raises the version as far as this build knows. Only a leader runs this.

@@ -29,7 +29,7 @@ use super::{Done, Lock, Manager, NewCluster, NotDone, Order, Output, Reply, Tick
 use crate::backup::Backup;
 use crate::bootstrap::{Decision, Proposal};
 use crate::ids::ClusterId;
-use crate::state::State;
+use crate::state::{State, revision_after};
 use crate::status::FullCopy;
 
 impl Manager {
@@ -273,7 +273,12 @@ impl Manager {
         };
         self.drop_group();
         self.recovery.step = Some(Step::CreateGroup { by, new_cluster });
-        let state = state.continued(self.setup.me, origin, revision);
+        let entries = match by {
+            By::Operator(_) => None,
+            By::Itself => revision_after(state.kv().revision().unsigned_abs(), self.now.wall_ms),
+        };
+        let entries = entries.unwrap_or(revision);
+        let state = state.continued_at(self.setup.me, origin, revision, entries);
         self.push(Output::CreateGroup(cluster, Box::new(state)));
         Ok(())
     }
