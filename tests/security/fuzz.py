@@ -14,7 +14,7 @@ import subprocess
 
 from tests.harness import lab, verdict
 
-TARGETS = ("codec", "peer", "http", "authority", "files", "readback")
+TARGETS = ("codec", "peer", "http", "authority", "files", "readback", "snapshot")
 LEAST_S = 600
 LEAST_REQUESTS = 1_000_000
 # The target `http` continues in runs of this length, until it has enough requests.

@@ -4,7 +4,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU32;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use dui_etcd::{ClientPort, Etcd, Login};
 use dui_node::{Budget, Consumer, Full, Handle, HandleError, LeaveOutcome, Shares};
@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::access::auth::{Failures, Policy, Principal, Tokens};
 use crate::access::rates::Rates;
+use crate::backups::Backups;
 use crate::queries::Taken;
 use crate::requests::Requests;
 use crate::server::tls::Tls;
@@ -81,6 +82,7 @@ struct Shared {
     /// asked to leave the cluster.
     drained_at: OnceLock<Instant>,
     build: OnceLock<&'static str>,
+    backups: watch::Sender<Option<Backups>>,
     taken: Arc<Taken>,
     /// The API of etcd. It is created when the first request for it arrives.
     etcd: OnceLock<Etcd>,
@@ -115,6 +117,7 @@ impl App {
             restoring: Semaphore::new(1),
             drained_at: OnceLock::new(),
             build: OnceLock::new(),
+            backups: watch::Sender::default(),
             taken: Arc::default(),
             etcd: OnceLock::new(),
             gateway: settings.max_concurrent_streams.map(|most| {
@@ -138,6 +141,22 @@ impl App {
         let _ = self.0.build.set(build);
     }
 
+    /// Sets the URL under which etcd's member list shows this node, such as one with the host name
+    /// of its certificate. Only the first call has an effect.
+    pub fn advertise_client_url(&self, url: String) {
+        self.etcd().advertise(url);
+    }
+
+    /// Tells the metrics when the newest scheduled backup was made, and how many have failed.
+    pub fn note_backups(&self, newest: SystemTime, failures: u64) {
+        let backups = Backups { newest, failures };
+        self.0.backups.send_replace(Some(backups));
+    }
+
+    pub(crate) fn backups(&self) -> Option<Backups> {
+        *self.0.backups.borrow()
+    }
+
     /// Serves requests for etcd's API that other nodes forward to this node. Ends
     /// when the node stops.
     pub async fn serve_tunnels(self) {
@@ -150,7 +169,7 @@ impl App {
     }
 
     /// The API of etcd on this node.
-    pub(crate) fn etcd(&self) -> &Etcd {
+    pub fn etcd(&self) -> &Etcd {
         self.0.etcd.get_or_init(|| {
             // The app owns the `Etcd` value. To avoid a reference cycle, the callbacks
             // in `Etcd` hold only weak pointers to the app.

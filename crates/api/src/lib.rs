@@ -27,6 +27,7 @@
 
 mod access;
 mod app;
+mod backups;
 mod consistent;
 mod control;
 mod etcd;

@@ -11,13 +11,13 @@ use axum::http::{Method, Uri};
 use axum::response::Response;
 use axum::routing::{MethodRouter, delete, get, post, put};
 use dui_client::Code;
+use dui_kv::Limits;
 use utoipa::OpenApi;
 use utoipa::openapi::path::{Operation, PathItem};
 
 use crate::access::guard::Routes;
 use crate::access::permission::{Needs, Restricted};
 use crate::app::App;
-use crate::consistent::txn::TXN_BYTES_MAX;
 use crate::consistent::{elections, lease, locks, txn};
 use crate::control::recover::BACKUP_BYTES_MAX;
 use crate::control::{
@@ -106,21 +106,21 @@ routes! {
         post "/v1/managers/{member}/demote" Admin("demote") managers::demote;
         post "/v1/recover" Admin("recover") recover::recover;
         get "/v1/backup" Admin("backup") recover::backup;
-        put "/v1/restore" Admin("restore") recover::restore [BACKUP_BYTES_MAX];
+        put "/v1/restore" Admin("restore") recover::restore [|_| BACKUP_BYTES_MAX];
 
         get "/v1/shared" Read shared::list;
-        put "/v1/shared" Write shared::put_by_query [VALUE_BYTES_MAX];
+        put "/v1/shared" Write shared::put_by_query [|_| VALUE_BYTES_MAX];
         delete "/v1/shared" Write shared::delete_by_query;
         get "/v1/shared/{*key}" Read shared::read;
-        put "/v1/shared/{*key}" Write shared::put [VALUE_BYTES_MAX];
+        put "/v1/shared/{*key}" Write shared::put [|_| VALUE_BYTES_MAX];
         delete "/v1/shared/{*key}" Write shared::delete;
         get "/v1/consistent" Read consistent::list;
-        put "/v1/consistent" Write consistent::put_by_query [consistent::VALUE_BYTES_MAX];
+        put "/v1/consistent" Write consistent::put_by_query [Limits::request_bytes];
         delete "/v1/consistent" Write consistent::delete_by_query;
         get "/v1/consistent/{*key}" Read consistent::read;
-        put "/v1/consistent/{*key}" Write consistent::put [consistent::VALUE_BYTES_MAX];
+        put "/v1/consistent/{*key}" Write consistent::put [Limits::request_bytes];
         delete "/v1/consistent/{*key}" Write consistent::delete;
-        post "/v1/consistent:txn" Write txn::txn [TXN_BYTES_MAX];
+        post "/v1/consistent:txn" Write txn::txn [txn::bytes_max];
         post "/v1/consistent:compact" Write txn::compact;
         get "/v1/leases" Read lease::list;
         post "/v1/leases" Write lease::grant;
@@ -135,7 +135,7 @@ routes! {
         post "/v1/elections/{name}/campaign" Write elections::campaign;
         post "/v1/elections/{name}/proclaim" Write elections::proclaim;
         post "/v1/elections/{name}/resign" Write elections::resign;
-        post "/v1/batch" Write shared::batch::batch [BATCH_BYTES_MAX];
+        post "/v1/batch" Write shared::batch::batch [|_| BATCH_BYTES_MAX];
 
         get "/v1/events" Read events::all;
         get "/v1/events/{name}" Read events::named;
@@ -181,15 +181,22 @@ pub(crate) fn unguarded(app: App) -> Router {
         // A request without an event name gets the same refusal as a request with an
         // invalid name.
         .route("/v1/events/", post(events::unnamed).fallback(unknown_path))
+        // Etcd serves its metrics on the client port, so scrapers look for them there.
+        .route(
+            "/metrics",
+            get(Restricted::new(Needs::Read, health::scrape)),
+        )
         .fallback(other_path)
         .method_not_allowed_fallback(wrong_method)
         .with_state(app)
 }
 
-/// The routes for orchestrators: `/healthz`, `/startupz`, `/readyz` and `/metrics`.
-/// Clients on every host can use them.
+/// The routes for orchestrators: `/healthz`, `/startupz`, `/readyz` and `/metrics`, and etcd's
+/// `/livez` and `/health`. Clients on every host can use them.
 pub fn health_router(app: App) -> Router {
     health_routes()
+        .route("/livez", get(health::as_etcd))
+        .route("/health", get(health::as_etcd))
         .fallback(no_probe)
         .method_not_allowed_fallback(wrong_method)
         .with_state(app)
@@ -258,7 +265,7 @@ async fn unknown_path(uri: Uri) -> Refusal {
 
 async fn no_probe(uri: Uri) -> Refusal {
     let detail = format!(
-        "there is nothing at {}: this is the health port, which has only {}. The API is on the client port",
+        "there is nothing at {}: this is the health port, which has only {}, /livez, /health. The API is on the client port",
         short(uri.path()),
         PROBES.join(", ")
     );

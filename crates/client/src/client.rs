@@ -68,7 +68,7 @@ pub struct Client {
     pub(crate) request_ids: Arc<RequestIds>,
     /// `Bearer TOKEN`, if there is a token. The value is marked as sensitive, so
     /// debug output does not show it.
-    authorization: Option<HeaderValue>,
+    pub(crate) authorization: Option<HeaderValue>,
 }
 
 /// A kind of health check that a node answers on its health port.

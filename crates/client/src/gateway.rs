@@ -6,7 +6,7 @@
 use http_body_util::BodyExt;
 use hyper::Method;
 use hyper::body::Incoming;
-use hyper::header::CONTENT_TYPE;
+use hyper::header::{CONTENT_TYPE, HeaderValue};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -29,6 +29,18 @@ pub struct Messages {
 }
 
 impl Client {
+    /// Sends `token` with each request in the form that etcd expects, which is without the word
+    /// `Bearer`. The method `auth/authenticate` returns such a token.
+    ///
+    /// # Errors
+    /// [`Error::BadToken`] if the token has characters that a header cannot have.
+    pub fn with_gateway_token(mut self, token: &str) -> Result<Self, Error> {
+        let mut header = HeaderValue::from_str(token).map_err(|_| Error::BadToken)?;
+        header.set_sensitive(true);
+        self.authorization = Some(header);
+        Ok(self)
+    }
+
     /// Sends a request to a method of etcd's JSON gateway, such as `kv/range`. After an error, the
     /// client might automatically send the request again, to another node.
     ///

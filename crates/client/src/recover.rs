@@ -95,8 +95,8 @@ pub struct RecoveredCluster {
     pub recovered_from: String,
     /// The last revision of the old cluster, from which the state was recovered.
     pub revision_before: u64,
-    /// The fencing token of the new cluster's first leader. The token is at least 2^40 higher than
-    /// `revision_before`.
+    /// The fencing token of the new cluster's first leader. It is higher than all revisions of
+    /// the old cluster.
     pub revision: u64,
     /// The number of recovered log records that the old cluster might not have committed. The new
     /// cluster contains these records. The number is 0 after a restore from a backup.
@@ -228,8 +228,19 @@ impl Client {
         &self,
         file: impl Read + Send + 'static,
     ) -> Result<RecoveredCluster, Error> {
-        let call =
-            Call::new(Method::PUT, "/v1/restore").with(CONTENT_TYPE, "application/octet-stream");
+        self.restore_above(file, None).await
+    }
+
+    /// The same as [`restore_from`](Self::restore_from). The revisions of the new cluster begin
+    /// above `revision`. Nodes of older releases ignore it.
+    pub async fn restore_above(
+        &self,
+        file: impl Read + Send + 'static,
+        revision: Option<u64>,
+    ) -> Result<RecoveredCluster, Error> {
+        let revision = revision.map(|it| it.to_string());
+        let path = query("/v1/restore", &[("min_revision", revision.as_deref())]);
+        let call = Call::new(Method::PUT, path).with(CONTENT_TYPE, "application/octet-stream");
         let address = self.address().to_owned();
         let (upload, sent) = Upload::of(file);
         let mut answer = pin!(async {

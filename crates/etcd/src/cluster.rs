@@ -1,10 +1,11 @@
 //! Cluster: lists the voters, with the addresses of their client ports.
 //!
-//! A node knows only its own client port. So it sends a query to the other
-//! nodes to get their addresses.
+//! A node knows only its own client port, and asks the others for theirs. It remembers the answers:
+//! `etcdctl endpoint health --cluster` would not miss a dead voter that is listed without a URL.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,9 +18,39 @@ use tonic::Status;
 use crate::proto::etcdserverpb::{self, MemberListResponse};
 use crate::service::{Etcd, stopped};
 
-/// The longest time to wait for the members to report their client addresses. A member that
-/// does not answer in time is listed without its client address.
+/// The longest time to wait for the members to report their client addresses.
 const QUERY_TIME: Duration = Duration::from_secs(1);
+/// The longest URL that a node remembers, in bytes.
+const URL_BYTES_MAX: usize = 512;
+
+/// The client URLs that a node knows.
+#[derive(Debug, Default)]
+pub(crate) struct ClientUrls {
+    /// The URL of this node, if its operator has named one.
+    advertised: OnceLock<String>,
+    of_voters: Mutex<BTreeMap<NodeId, String>>,
+}
+
+impl ClientUrls {
+    fn note(&self, id: NodeId, url: &[u8]) {
+        if let (1..=URL_BYTES_MAX, Ok(url)) = (url.len(), str::from_utf8(url)) {
+            self.of_voters().insert(id, url.into());
+        }
+    }
+
+    fn of_voters(&self) -> MutexGuard<'_, BTreeMap<NodeId, String>> {
+        let known = self.of_voters.lock();
+        known.unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Etcd {
+    /// Sets the URL under which the member list shows this node. The default has the node's IP
+    /// address and its client port. Only the first call has an effect.
+    pub fn advertise(&self, url: String) {
+        let _ = self.urls().advertised.set(url);
+    }
+}
 
 /// Converts a node id to an etcd member id. The member id is the upper 64 bits of the node id.
 /// Response headers contain the same member id.
@@ -39,13 +70,34 @@ pub(crate) async fn member_list(etcd: &Etcd, _request: Bytes) -> Result<Bytes, S
     let voters = voters(etcd).await?;
     let mut members = etcd.handle().members().await.map_err(stopped)?;
     members.retain(|member| voters.contains(&member.id));
-    members.sort_by_key(|member| member.id);
-    let mut urls = client_urls(etcd, &members).await?;
-    let members = members.iter().map(|member| etcdserverpb::Member {
-        id: member_id(member.id),
-        name: member.name.to_string(),
-        peer_urls: vec![format!("http://{}", member.address)],
-        client_urls: urls.remove(&member.id).into_iter().collect(),
+    let alive = members.iter().filter(|it| it.state == MemberState::Alive);
+    let alive: Vec<NodeId> = alive.map(|member| member.id).collect();
+    ask_for_urls(etcd, alive.clone(), Vec::new()).await;
+
+    let described = |it: &Member| (it.id, (it.name.to_string(), it.address.to_string()));
+    let mut listed: BTreeMap<_, _> = members.iter().map(described).collect();
+    if listed.len() < voters.len() {
+        // A node that has started after the death of a voter knows it only from the views.
+        for viewed in etcd.handle().views().members {
+            if voters.contains(&viewed.id) {
+                listed
+                    .entry(viewed.id)
+                    .or_insert((viewed.name, viewed.address));
+            }
+        }
+    }
+    let mut urls = etcd.urls().of_voters();
+    urls.retain(|id, _| voters.contains(id));
+    let members = listed.into_iter().map(|(id, (name, address))| {
+        let peer_url = format!("http://{address}");
+        // Nothing answers at the peer URL of a dead voter either.
+        let stand_in = || (!alive.contains(&id)).then(|| peer_url.clone());
+        etcdserverpb::Member {
+            id: member_id(id),
+            name,
+            client_urls: Vec::from_iter(urls.get(&id).cloned().or_else(stand_in)),
+            peer_urls: vec![peer_url],
+        }
     });
     let response = MemberListResponse {
         header: Some(header),
@@ -54,20 +106,14 @@ pub(crate) async fn member_list(etcd: &Etcd, _request: Bytes) -> Result<Bytes, S
     Ok(response.encode_to_vec().into())
 }
 
-/// Asks the members in `of` for their client URLs. Returns the URLs of the members that answer.
-async fn client_urls(etcd: &Etcd, of: &[Member]) -> Result<BTreeMap<NodeId, String>, Status> {
-    let alive = of
-        .iter()
-        .filter(|member| member.state == MemberState::Alive);
-    let alive = alive.map(|member| member.id).collect();
+/// Asks these members for their client URLs, and remembers the answers. They remember `own`.
+async fn ask_for_urls(etcd: &Etcd, members: Vec<NodeId>, own: Vec<u8>) {
     let handle = etcd.handle();
-    let asked = handle.query(alive, CLIENT_URL_QUERY.into(), Vec::new(), QUERY_TIME);
-    let answers = asked.await.map_err(stopped)?.into_iter();
-    let urls = answers.filter_map(|answer| {
-        let url = String::from_utf8(answer.payload.ok()?).ok()?;
-        Some((answer.from, url))
-    });
-    Ok(urls.collect())
+    let asked = handle.query(members, CLIENT_URL_QUERY.into(), own, QUERY_TIME);
+    for answer in asked.await.unwrap_or_default() {
+        let url = answer.payload.unwrap_or_default();
+        etcd.urls().note(answer.from, &url);
+    }
 }
 
 /// Whether the member `id` reports that no API runs there.
@@ -79,18 +125,44 @@ pub(crate) async fn lacks_api(etcd: &Etcd, id: NodeId) -> bool {
     answers.iter().any(|it| it.payload == Err(NoAnswer::Nobody))
 }
 
-/// Runs until the node stops. When another node asks for the address of this node's client port,
-/// sends that address.
-pub(crate) async fn tell_client_url(etcd: &Etcd) {
+/// Tells other nodes the URL of this one, and learns those of the voters. Runs until the node stops.
+pub(crate) async fn share_client_urls(etcd: &Etcd) {
     let mut queries = etcd.handle().answer_queries(Some(CLIENT_URL_QUERY.into()));
-    while let Some(query) = queries.next().await {
-        if let Ok(this) = etcd.handle().this().await {
-            query.answer(client_url(etcd, &this.member).into());
+    let answering = async {
+        while let Some(query) = queries.next().await {
+            etcd.urls().note(query.from, &query.payload);
+            if let Ok(this) = etcd.handle().this().await {
+                query.answer(client_url(etcd, &this.member).into());
+            }
         }
+    };
+    tokio::select! {
+        () = answering => {}
+        () = greet_voters(etcd) => {}
+    }
+}
+
+/// Exchanges URLs with the other voters when this node begins to vote, and with each new leader.
+async fn greet_voters(etcd: &Etcd) {
+    let (handle, consistent) = (etcd.handle(), etcd.consistent());
+    loop {
+        consistent.other_leader(None).await;
+        consistent.voting().await;
+        let leader = consistent.leader(Duration::ZERO).await.ok();
+        if let (Ok(this), Some(group)) = (handle.this().await, handle.group()) {
+            let voters = group.status.voters;
+            etcd.urls().of_voters().retain(|id, _| voters.contains(id));
+            let own = client_url(etcd, &this.member);
+            ask_for_urls(etcd, voters.into_iter().collect(), own.into()).await;
+        }
+        consistent.other_leader(leader).await;
     }
 }
 
 fn client_url(etcd: &Etcd, this: &Member) -> String {
+    if let Some(url) = etcd.urls().advertised.get() {
+        return url.clone();
+    }
     let port = (etcd.settings().client_port)();
     let scheme = match port.has_tls {
         true => "https",

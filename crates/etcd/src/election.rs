@@ -6,7 +6,7 @@ use futures_util::TryStreamExt;
 use tonic::Status;
 
 use crate::codec::{Responses, decode, encode};
-use crate::error::{NO_CANDIDATE, for_stream, status};
+use crate::error::{NO_CANDIDATE, for_stream, of_recipe};
 use crate::proto::v3electionpb::{LeaderRequest, ProclaimRequest, ResignRequest};
 use crate::service::Etcd;
 
@@ -15,24 +15,24 @@ pub(crate) async fn campaign(etcd: &Etcd, request: Bytes) -> Result<Bytes, Statu
         .campaign(decode(request)?)
         .await
         .map(encode)
-        .map_err(status)
+        .map_err(of_recipe)
 }
 
 pub(crate) async fn proclaim(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let ProclaimRequest { leader, value } = decode(request)?;
     let revision = etcd.service().proclaim(&provided(leader)?, &value).await;
-    etcd.done(revision.map_err(status)?).await
+    etcd.done(revision.map_err(of_recipe)?).await
 }
 
 pub(crate) async fn resign(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let ResignRequest { leader } = decode(request)?;
     let revision = etcd.service().resign(&provided(leader)?).await;
-    etcd.done(revision.map_err(status)?).await
+    etcd.done(revision.map_err(of_recipe)?).await
 }
 
 pub(crate) async fn leader(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
     let LeaderRequest { name } = decode(request)?;
-    let announced = etcd.service().elected(name).await.map_err(status)?;
+    let announced = etcd.service().elected(name).await.map_err(of_recipe)?;
     announced
         .leader()
         .ok_or_else(|| Status::unknown(NO_CANDIDATE))?;

@@ -113,6 +113,15 @@ pub fn status(error: impl Into<Error>) -> Status {
     }
 }
 
+/// The status for an error of a lock or an election. Etcd runs these as a client of itself, and
+/// passes on the text of the store's errors without their codes.
+pub(crate) fn of_recipe(error: Error) -> Status {
+    match error {
+        Error::Refused(refused) => Status::unknown(refused.to_string()),
+        error => status(error),
+    }
+}
+
 /// Like [`status`], for a stream. After `NotLeader` or `NoLeader`, etcd's clients would cancel
 /// their watches. After `LeaderLost`, they open the stream again.
 pub(crate) fn for_stream(wants_leader: bool) -> impl Fn(Error) -> Status + Copy {

@@ -14,19 +14,20 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::task::JoinSet;
 use tonic::body::Body;
+use tonic::codec::CompressionEncoding;
 use tonic::server::{Grpc, StreamingService};
 use tonic::{Code, Status, Streaming};
 
 use crate::caller::Caller;
-use crate::cluster::tell_client_url;
+use crate::cluster::share_client_urls;
 use crate::codec::{Raw, Responses};
 use crate::error::Problem;
-use crate::memory;
-use crate::methods::{self, Handler, Method};
+use crate::methods::{self, Access, Handler, Method};
 use crate::reply::Claimed;
 use crate::service::{Etcd, TIME_MAX};
 use crate::tunnels::WINDOW_MAX;
-use crate::unary::{self, BodyError, REQUEST_BYTES_MAX, too_long};
+use crate::unary::{self, BodyError, too_long};
+use crate::{gzip, memory};
 
 /// A client sets this request header to say that it requires a leader. If the value is `true` and
 /// the cluster has no leader, the client gets an error.
@@ -89,7 +90,9 @@ impl Etcd {
             method,
             wants_leader,
         };
-        let mut grpc = Grpc::new(Raw).max_decoding_message_size(REQUEST_BYTES_MAX);
+        let mut grpc = Grpc::new(Raw)
+            .accept_compressed(CompressionEncoding::Gzip)
+            .max_decoding_message_size(self.limits().message_bytes());
         // Box this large future, so that it does not enlarge the future of unary calls.
         Box::pin(grpc.streaming(call, request)).await
     }
@@ -105,7 +108,19 @@ impl Etcd {
         B: HttpBody<Data = Bytes>,
         B::Error: Into<BodyError>,
     {
-        let request = unary::request(body).await?;
+        let bytes_max = self.limits().message_bytes();
+        let (mut request, is_compressed) = unary::request(body, bytes_max).await?;
+        let mut _inflated = None;
+        if is_compressed {
+            // A client without a token must not take the memory of the others.
+            let bytes_max = match method.access {
+                Access::Anyone => memory::FREE_BYTES,
+                _ => bytes_max,
+            };
+            let length = gzip::inflated_length(&request, bytes_max)?;
+            _inflated = memory::place_for(length, self.budget()).map_err(memory::overloaded)?;
+            request = gzip::inflate(&request, length)?;
+        }
         // Wait only now. An unread body counts in no budget, and some calls need no token.
         if wants_leader && !self.service().has_leader().await {
             return Err(Problem::NoLeader.status());
@@ -126,7 +141,7 @@ impl Etcd {
     /// run this task. Otherwise backups fail, and nodes of older releases cannot serve their clients.
     pub async fn serve_tunnels(self) {
         self.tunnels().drive_here();
-        tokio::join!(self.accept(), tell_client_url(&self));
+        tokio::join!(self.accept(), share_client_urls(&self));
     }
 
     async fn accept(&self) {
@@ -156,7 +171,7 @@ impl Etcd {
 }
 
 /// Reads the header `grpc-timeout`: a number, and a letter for its unit.
-fn timeout_of(text: &str) -> Option<Duration> {
+pub(crate) fn timeout_of(text: &str) -> Option<Duration> {
     let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     let unit = match unit {
         "H" => Duration::from_secs(3_600),
@@ -184,7 +199,7 @@ fn server() -> http2::Builder<TokioExecutor> {
     server
 }
 
-/// Whether this error means that a message is longer than [`REQUEST_BYTES_MAX`].
+/// Whether this error means that a message is too long.
 fn is_too_long(error: &Status) -> bool {
     error.code() == Code::OutOfRange && error.message().contains("message length too large")
 }
@@ -211,8 +226,9 @@ impl StreamingService<Bytes> for Call {
             wants_leader,
         } = self.clone();
         Box::pin(async move {
-            let translated = |error| match is_too_long(&error) {
-                true => too_long(),
+            let bytes_max = etcd.limits().message_bytes();
+            let translated = move |error| match is_too_long(&error) {
+                true => too_long(bytes_max),
                 false => error,
             };
             let requests = Box::pin(requests.into_inner().map_err(translated));

@@ -1,7 +1,7 @@
 //! Kv: translates reads, writes, transactions and compactions to the service.
 
 use bytes::Bytes;
-use dui_kv::{Change, TxnRequest};
+use dui_kv::{Change, Limits, TxnRequest};
 use dui_node::service;
 use futures_util::TryStreamExt;
 use tonic::Status;
@@ -25,7 +25,13 @@ pub(crate) async fn delete(etcd: &Etcd, request: Bytes) -> Result<Reply, Status>
 }
 
 pub(crate) async fn txn(etcd: &Etcd, request: Bytes) -> Result<Reply, Status> {
-    write(etcd, Change::Txn(decode_txn(request)?)).await
+    write(etcd, Change::Txn(decode_txn(request, etcd.limits())?)).await
+}
+
+/// Takes over entries of another store, for `dui migrate`. Etcd does not have this method.
+pub(crate) async fn adopt(etcd: &Etcd, request: Bytes) -> Result<Reply, Status> {
+    let adopted = etcd.service().adopt(decode(request)?).await;
+    Ok(reply(adopted.map_err(status)?, false))
 }
 
 pub(crate) async fn compact(etcd: &Etcd, request: Bytes) -> Result<Reply, Status> {
@@ -38,8 +44,8 @@ pub(crate) async fn write(etcd: &Etcd, change: Change) -> Result<Reply, Status> 
     Ok(reply(written.map_err(failure(is_read))?, is_read))
 }
 
-pub(crate) fn decode_txn(request: Bytes) -> Result<TxnRequest, Status> {
-    TxnRequest::check_bytes(&request).map_err(refused)?;
+pub(crate) fn decode_txn(request: Bytes, limits: Limits) -> Result<TxnRequest, Status> {
+    TxnRequest::check_bytes_within(&request, limits).map_err(refused)?;
     decode(request)
 }
 

@@ -6,7 +6,7 @@ use dui_node::service::{Campaign, Error};
 use tonic::Status;
 
 use crate::codec::{decode, encode};
-use crate::error::status;
+use crate::error::{of_recipe, status};
 use crate::proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest};
 use crate::service::Etcd;
 
@@ -30,7 +30,7 @@ pub(crate) async fn lock(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
         .await
         .map_err(|error| match error {
             Error::LockLost => Status::unknown("mutex: session is expired"),
-            error => status(error),
+            error => of_recipe(error),
         })?;
     Ok(encode(LockResponse {
         header: elected.header,
@@ -45,7 +45,7 @@ pub(crate) async fn unlock(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status>
         key,
         ..DeleteRangeRequest::default()
     });
-    let deleted = etcd.service().change(delete).await.map_err(status)?;
+    let deleted = etcd.service().change(delete).await.map_err(of_recipe)?;
     etcd.done(deleted.revision).await
 }
 

@@ -138,6 +138,7 @@ pub(crate) static METHODS: &[Method] = methods! {
     "/etcdserverpb.Auth/Authenticate", "auth/authenticate", Anyone, Needs::Nothing, Unary auth::authenticate;
     "/etcdserverpb.Auth/AuthStatus", "auth/status", Anyone, Needs::Nothing, Unary auth::status;
     "/dui.KV/Once", "", Write, Needs::Nothing, Unary once::once;
+    "/dui.KV/Adopt", "dui/adopt", Admin, Needs::Nothing, Unary kv::adopt;
     "/dui.Lock/Wait", "", Write, Needs::Nothing, Long lock::wait;
     "/dui.Lock/Look", "", Read, Needs::Nothing, Long lock::look;
     "/dui.Lock/List", "", Read, Needs::Nothing, Long lock::list;

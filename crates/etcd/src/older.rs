@@ -105,6 +105,7 @@ fn path(method: Method) -> &'static str {
         Method::Look => "/dui.Lock/Look",
         Method::List => "/dui.Lock/List",
         Method::Watch => "/etcdserverpb.Watch/Watch",
+        Method::Adopt => "/dui.KV/Adopt",
         // The leader answers that it does not know the method.
         _ => "/dui.Later/Method",
     }

@@ -29,7 +29,7 @@ impl Etcd {
         id: RequestId,
     ) -> Result<Bytes, Status> {
         let change = match path {
-            "/etcdserverpb.KV/Txn" => Change::Txn(kv::decode_txn(request)?),
+            "/etcdserverpb.KV/Txn" => Change::Txn(kv::decode_txn(request, self.limits())?),
             "/etcdserverpb.KV/Compact" => Change::Compact(decode(request)?),
             "/etcdserverpb.Lease/LeaseGrant" => Change::Grant(decode(request)?),
             "/etcdserverpb.Lease/LeaseRevoke" => Change::Revoke(decode(request)?),
@@ -41,7 +41,7 @@ impl Etcd {
 }
 
 pub(crate) async fn once(etcd: &Etcd, request: Bytes) -> Result<Reply, Status> {
-    Once::check_bytes(&request).map_err(refused)?;
+    Once::check_bytes_within(&request, etcd.limits()).map_err(refused)?;
     let once: Once = decode(request)?;
     // Accept only the kinds of change that `unary_once` sends. Some other kinds are
     // reserved for the leader, and clients must not send them.

@@ -6,14 +6,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use dui_kv::{Body, Header, Response, Store};
+use dui_kv::{Body, Header, Limits, Response, Store};
 use dui_node::consistent::Consistent;
 use dui_node::service::Service;
 use dui_node::{Budget, Consumer, Handle, HandleError};
 use tonic::Status;
 
 use crate::caller::Caller;
+use crate::cluster::ClientUrls;
 use crate::error::Problem;
+use crate::handled::Handled;
 use crate::tunnels::Tunnels;
 
 /// The longest time to wait for a leader and a response.
@@ -39,6 +41,8 @@ struct Shared {
     consistent: Consistent,
     tunnels: Arc<Tunnels>,
     settings: Settings,
+    urls: ClientUrls,
+    handled: Handled,
 }
 
 /// A function that checks a login. Its arguments are the user name, the token and the
@@ -84,6 +88,8 @@ impl Etcd {
             consistent,
             tunnels,
             settings,
+            urls: ClientUrls::default(),
+            handled: Handled::default(),
         });
         Self {
             shared,
@@ -141,6 +147,21 @@ impl Etcd {
     /// The consistent entries of the cluster.
     pub(crate) fn consistent(&self) -> &Consistent {
         &self.shared.consistent
+    }
+
+    /// The limits of a request.
+    pub(crate) fn limits(&self) -> Limits {
+        self.service.limits()
+    }
+
+    /// The client URLs of this node and of the voters.
+    pub(crate) fn urls(&self) -> &ClientUrls {
+        &self.shared.urls
+    }
+
+    /// The counters of the gRPC calls that this node has answered.
+    pub fn handled(&self) -> &Handled {
+        &self.shared.handled
     }
 
     /// The memory budget of the node for requests and responses.

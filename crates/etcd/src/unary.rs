@@ -18,7 +18,7 @@ use http_body_util::BodyExt;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use tonic::Status;
 use tonic::body::Body;
-use tonic::metadata::{GRPC_CONTENT_TYPE, MetadataValue};
+use tonic::metadata::GRPC_CONTENT_TYPE;
 
 use crate::codec::Responses;
 use crate::memory::held;
@@ -26,9 +26,6 @@ use crate::methods::{Access, Method};
 use crate::reply::{Claimed, Ready, Reply};
 use crate::service::Etcd;
 
-/// The size of the largest request that a node reads, in bytes. Etcd has the same limit.
-/// The store has a lower limit of 1.5 MiB.
-pub(crate) const REQUEST_BYTES_MAX: usize = 2 << 20;
 /// The size of the prefix of each gRPC message: one byte for the compression flag, and four
 /// bytes for the length.
 const PREFIX_BYTES: usize = 5;
@@ -39,17 +36,18 @@ const GROWTH: usize = 5;
 /// The error type that the HTTP libraries use for bodies.
 pub(crate) type BodyError = Box<dyn std::error::Error + Send + Sync>;
 
-/// Reads a body to its end, and returns its only message.
+/// Reads a body to its end, and returns its only message, and whether that is compressed.
 ///
 /// # Errors
 /// An error for the client if the body is truncated, or is not exactly one message.
-pub(crate) async fn request<B>(body: B) -> Result<Bytes, Status>
+pub(crate) async fn request<B>(body: B, bytes_max: usize) -> Result<(Bytes, bool), Status>
 where
     B: HttpBody<Data = Bytes>,
     B::Error: Into<BodyError>,
 {
     let mut body = pin!(body);
     let mut read = BytesMut::new();
+    let length_of = |read: &[u8]| length_of(read, bytes_max);
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| Status::from_error(error.into()))?;
         let part = frame.into_data().unwrap_or_default();
@@ -57,7 +55,7 @@ where
         let length = length_of(if read.is_empty() { &part } else { &read })?;
         let whole = PREFIX_BYTES + length.unwrap_or(0);
         if read.is_empty() && arrived == whole && body.is_end_stream() {
-            return Ok(part.slice(PREFIX_BYTES..));
+            return Ok((part.slice(PREFIX_BYTES..), part[0] != 0));
         }
         if arrived > read.capacity() {
             read.reserve(whole.clamp(arrived, arrived * GROWTH) - read.len());
@@ -70,35 +68,27 @@ where
     if length_of(&read)?.is_none_or(|length| read.len() < PREFIX_BYTES + length) {
         return Err(Status::internal("grpc: the request is incomplete"));
     }
+    let is_compressed = read[0] != 0;
     read.advance(PREFIX_BYTES);
-    Ok(read.freeze())
+    Ok((read.freeze(), is_compressed))
 }
 
 /// The length of the message that begins with these bytes. `None` if the gRPC length prefix is
 /// incomplete.
-fn length_of(read: &[u8]) -> Result<Option<usize>, Status> {
-    let Some([compression, length @ ..]) = read.first_chunk::<PREFIX_BYTES>() else {
+fn length_of(read: &[u8], bytes_max: usize) -> Result<Option<usize>, Status> {
+    let Some([_, length @ ..]) = read.first_chunk::<PREFIX_BYTES>() else {
         return Ok(None);
     };
     match u32::from_be_bytes(*length) as usize {
-        _ if *compression != 0 => Err(compressed()),
-        length if length > REQUEST_BYTES_MAX => Err(too_long()),
+        length if length > bytes_max => Err(too_long(bytes_max)),
         length => Ok(Some(length)),
     }
 }
 
-fn compressed() -> Status {
-    let why = "dui: compressed requests are not supported: turn compression off in the client";
-    let mut status = Status::unimplemented(why);
-    let none = MetadataValue::from_static("identity");
-    status.metadata_mut().insert("grpc-accept-encoding", none);
-    status
-}
-
 /// Returns the error for a request that is too long. It is the same error as in gRPC's
 /// library for Go.
-pub(crate) fn too_long() -> Status {
-    let why = format!("grpc: received message larger than max ({REQUEST_BYTES_MAX})");
+pub(crate) fn too_long(bytes_max: usize) -> Status {
+    let why = format!("grpc: received message larger than max ({bytes_max})");
     Status::resource_exhausted(why)
 }
 
@@ -210,8 +200,10 @@ mod tests {
         let frame = |part| Ok::<_, Infallible>(Frame::data(Bytes::from_static(part)));
         let rest = stream::pending().take(usize::from(!ends));
         let frames = stream::iter(bytes.chunks(part).map(frame)).chain(rest);
-        let message = request(StreamBody::new(frames)).await;
-        message.map_err(|status| status.code())
+        let message = request(StreamBody::new(frames), 2 << 20).await;
+        message
+            .map(|(message, _)| message)
+            .map_err(|status| status.code())
     }
 
     #[tokio::test]
@@ -225,18 +217,11 @@ mod tests {
             // The node must refuse these bodies at once, although the client has not closed them.
             for (wrong, code) in [
                 (&b"\0\0\0\0\x01a\0"[..], Code::Internal),
-                (b"\x01\0\0\0\x01", Code::Unimplemented),
                 (b"\0\0\x20\0\x01", Code::ResourceExhausted),
             ] {
                 assert_eq!(read(wrong, part, false).await, Err(code));
             }
         }
-    }
-
-    #[test]
-    fn a_client_that_compresses_learns_what_the_node_accepts() {
-        let response = length_of(b"\x01\0\0\0\0").unwrap_err().into_http::<Body>();
-        assert_eq!(response.headers()["grpc-accept-encoding"], "identity");
     }
 
     #[tokio::test]

@@ -34,7 +34,7 @@ use tower_service::Service;
 use crate::access::auth::{Policy, Principal};
 use crate::access::sender::peer;
 use crate::app::App;
-use crate::etcd::{self, Call};
+use crate::etcd::{self, Call, Counted};
 use crate::exchange::in_flight::InFlight;
 use crate::exchange::refusal::Refusal;
 use crate::server::connection::Connection;
@@ -143,6 +143,7 @@ impl Checked {
         };
         let wants_body = request.method() != Method::HEAD;
         let reads = reads(call.as_ref(), &request);
+        let counted = call.and_then(|call| Counted::of(&app, &call));
         let response = match admitted {
             Ok(Passed { in_flight, .. }) => {
                 let response = match call {
@@ -160,6 +161,10 @@ impl Checked {
             .note(reads, response.status(), began.elapsed());
         let response = match call {
             Some(call) => call.translate(response),
+            None => response,
+        };
+        let response = match counted {
+            Some(counted) => counted.answered(response),
             None => response,
         };
         // Remove the body from every response to a HEAD request. The router does this

@@ -58,6 +58,9 @@ impl Needs {
     }
 }
 
+/// The largest body of a route, in bytes. It can depend on the limits of consistent requests.
+type BodyMax = fn(dui_kv::Limits) -> usize;
+
 /// The handler of a route. It serves only clients that have the required role.
 ///
 /// This type is a handler and not a middleware layer, because with a layer axum would
@@ -65,7 +68,7 @@ impl Needs {
 #[derive(Clone, Debug)]
 pub(crate) struct Restricted<H> {
     needs: Needs,
-    body_bytes_max: usize,
+    body_bytes_max: BodyMax,
     handler: H,
 }
 
@@ -73,13 +76,13 @@ impl<H> Restricted<H> {
     pub(crate) fn new(needs: Needs, handler: H) -> Self {
         Self {
             needs,
-            body_bytes_max: PAYLOAD_BYTES_MAX,
+            body_bytes_max: |_| PAYLOAD_BYTES_MAX,
             handler,
         }
     }
 
     /// Sets the maximum size of a request body for this handler.
-    pub(crate) fn with_body(self, bytes_max: usize) -> Self {
+    pub(crate) fn with_body(self, bytes_max: BodyMax) -> Self {
         Self {
             body_bytes_max: bytes_max,
             ..self
@@ -96,7 +99,7 @@ impl<T, H: Handler<T, App, Future = Answering>> Handler<T, App> for Restricted<H
             Err(refusal) => return Box::pin(ready(refusal.into_response())),
         };
         if let Some(in_flight) = request.extensions().get::<InFlight>() {
-            in_flight.limit_body(self.body_bytes_max);
+            in_flight.limit_body((self.body_bytes_max)(app.handle().request_limits()));
         }
         let response = self.handler.call(request, app);
         let Some(command) = command else {

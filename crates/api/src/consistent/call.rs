@@ -40,12 +40,12 @@ const REFUSED: &[(Error, Code, &str)] = &[
     (
         Error::TooLarge,
         Code::BodyTooLarge,
-        "a write can have at most 1.5 MiB: store it elsewhere and write a reference to it",
+        "the write is larger than --max-request-bytes allows (by default 1.5 MiB): store it elsewhere and write a reference to it",
     ),
     (
         Error::TooManyOperations,
         Code::BadRequest,
-        "a transaction can have at most 128 conditions and 128 operations",
+        "the transaction has more conditions or operations than --max-txn-ops allows (by default 128)",
     ),
     (
         Error::TooManyKeys,

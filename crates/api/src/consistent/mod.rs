@@ -43,9 +43,6 @@ pub(crate) use call::unread;
 use call::{Once, OnceHeader, transact};
 use guard::Guard;
 
-/// The maximum size of a request in bytes, including the key.
-pub(crate) const VALUE_BYTES_MAX: usize = dui_kv::REQUEST_BYTES_MAX;
-
 type Answer = Result<Response, Refusal>;
 
 /// The query parameters of a request that reads a consistent entry.

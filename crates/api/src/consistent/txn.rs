@@ -9,7 +9,7 @@ use dui_client::{
 };
 use dui_kv::{
     Body as Outcome, Change, CompactionRequest, CompareResult, CompareTarget, DeleteRangeRequest,
-    Operand, Operation, PutRequest, RequestOp, TxnRequest,
+    Limits, Operand, Operation, PutRequest, RequestOp, TxnRequest,
 };
 use dui_node::service::is_read_only;
 use serde::Deserialize;
@@ -28,13 +28,16 @@ use crate::exchange::openapi::{AgreedWrites, Always};
 use crate::exchange::refusal::Refusal;
 use crate::exchange::target;
 
-/// The maximum body size of a transaction in bytes. The managers have a lower limit, but they
-/// measure the protobuf encoding. That encoding is smaller than the JSON body.
-pub(crate) const TXN_BYTES_MAX: usize = 4 << 20;
-/// The maximum number of items in each list of a transaction.
-const OPERATIONS_MAX: usize = 128;
+/// The maximum number of items in each list of a transaction, under any setting of the node.
+const OPERATIONS_MAX: usize = Limits::HIGHEST.operations();
 /// The maximum number of entries that one `get` operation of a transaction returns.
 const ENTRIES_MAX: i64 = 1_000;
+
+/// The maximum body size of a transaction in bytes. The managers have a lower limit, but they
+/// measure the protobuf encoding. That encoding is smaller than the JSON body.
+pub(crate) fn bytes_max(limits: Limits) -> usize {
+    2 * limits.message_bytes()
+}
 
 /// A [`Txn`] for deserialization. Parsing stops as soon as a list has too many items.
 #[derive(Deserialize)]
@@ -57,7 +60,7 @@ struct Sent {
 #[utoipa::path(
     post, path = "/v1/consistent:txn", operation_id = "runTxn", tag = "consistent",
     params(OnceHeader),
-    request_body(content = Txn, description = "At most 1.5 MiB of keys and values"),
+    request_body(content = Txn, description = "At most 1.5 MiB of keys and values, unless --max-request-bytes sets another limit"),
     responses(
         (status = 200, body = TxnResult, description = "Whether the conditions were true, and the result of each executed operation"),
         (status = 404, body = Problem, content_type = "application/problem+json", description = "`unknown_lease`"),

@@ -130,6 +130,16 @@ pub(crate) async fn metrics(
     request: Request,
 ) -> Result<impl IntoResponse, Refusal> {
     check_metrics(&app, &request)?;
+    scrape(State(app)).await
+}
+
+/// Etcd's `/livez` and `/health`, which it also serves beside its metrics.
+pub(crate) async fn as_etcd(State(app): State<App>, request: Request) -> impl IntoResponse {
+    Box::pin(app.etcd().json(request)).await
+}
+
+/// The metrics, for a client that may see them.
+pub(crate) async fn scrape(State(app): State<App>) -> Result<impl IntoResponse, Refusal> {
     let handle = app.handle();
     let scraped = metrics::Scraped {
         counters: ask(handle.counters()).await?,
@@ -149,6 +159,8 @@ pub(crate) async fn metrics(
         auth_failures: app.failures().counts(),
         budget: handle.budget().clone(),
         process: metrics::Process::read(),
+        etcd: metrics::EtcdFacts::of(handle, app.etcd()).await,
+        backups: app.backups(),
     };
     let text = metrics::text(&scraped);
     Ok(([(CONTENT_TYPE, metrics::CONTENT_TYPE)], text))

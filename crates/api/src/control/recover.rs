@@ -8,8 +8,9 @@ use axum::extract::{Request, State};
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::IntoResponse;
 use dui_client::{Abandoned, Code, GivenUp, Problem, Recovered, RecoveredCluster, SharedChoice};
-use dui_etcd::Problem as EtcdProblem;
-use dui_node::consensus::backup::{Backup, BadBackup, Loading};
+use dui_etcd::{Problem as EtcdProblem, is_snapshot};
+use dui_kv::ADOPTED_REVISION_MAX;
+use dui_node::consensus::backup::{Backup, BadBackup, Loading, is_backup};
 use dui_node::{NotDone, core};
 use futures_util::StreamExt;
 use serde::{Deserialize, Serialize};
@@ -39,6 +40,10 @@ const SENDING_BYTES: usize = 2 << 20;
 const PARTS_MAX: usize = 4;
 /// How many bytes at the start of a request body are needed to recognize a backup.
 const BEGINNING_BYTES: u64 = 4 << 10;
+
+/// How much of a file that is no backup the node reads before it answers. Many clients read the
+/// answer only after they have sent everything.
+const FOREIGN_BYTES_MAX: u64 = 1 << 20;
 
 /// How long a restore waits for another restore to end.
 const TURN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -75,6 +80,14 @@ pub(crate) struct RecoverQuery {
     #[serde(alias = "abandon_founding")]
     #[param(value_type = Option<bool>)]
     abandon_bootstrap: Option<String>,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct RestoreQuery {
+    /// A revision that clients may have seen. The new cluster begins above it.
+    #[param(value_type = Option<u64>)]
+    min_revision: Option<String>,
 }
 
 /// The result of a recovery request. Each kind of recovery has its own form of result.
@@ -212,17 +225,16 @@ pub(crate) async fn backup(
 /// The node must be a manager that belongs to no cluster. This manager creates the cluster alone,
 /// and other managers can join later.
 ///
-/// Fencing tokens are revisions, and must never decrease. The old cluster may have used more
-/// revisions after the backup was made. So the first revision of the new cluster is at least 2^40
-/// higher than the last revision in the backup. The first revision also depends on the current
-/// time. If the clock is correct, the first revision is higher than the revisions of all clusters
-/// that were restored earlier.
+/// Fencing tokens are revisions, and must never decrease. The old cluster may have gone on after
+/// the backup, and the backup may have been restored before. So the first revision of the new
+/// cluster grows with the clock: 64 for each ms since 2026. It stays below 10^14, unless the old
+/// cluster was above that.
 #[utoipa::path(
-    put, path = "/v1/restore", operation_id = "restoreBackup", tag = "leader",
+    put, path = "/v1/restore", operation_id = "restoreBackup", tag = "leader", params(RestoreQuery),
     request_body(content = inline(Octets), content_type = "application/octet-stream", description = "A backup from `GET /v1/backup`"),
     responses(
         (status = 200, body = RecoveredCluster, description = "The new cluster"),
-        (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_backup`, `bad_request`"),
+        (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_backup`, `bad_parameter`, `bad_request`"),
         (status = 409, body = Problem, content_type = "application/problem+json", description = "`has_cluster`, `has_quorum`, `not_a_manager`"),
         (status = 413, body = Problem, content_type = "application/problem+json", description = "`body_too_large`"),
         Always,
@@ -231,8 +243,15 @@ pub(crate) async fn backup(
 pub(crate) async fn restore(
     State(app): State<App>,
     client: Principal,
+    Query(query): Query<RestoreQuery>,
     request: Request,
 ) -> Result<Json<RecoveredCluster>, Refusal> {
+    let least = query.min_revision.as_deref().unwrap_or("0").parse::<u64>();
+    let least = least.ok().filter(|it| *it <= ADOPTED_REVISION_MAX as u64);
+    let least = least.ok_or_else(|| {
+        let detail = format!("min_revision: expected a number up to {ADOPTED_REVISION_MAX}");
+        Refusal::new(Code::BadParameter, detail)
+    })?;
     let permit = Permit::new(&app, client);
     let turn = timeout(TURN_TIMEOUT, app.restoring().acquire()).await;
     let _turn = turn.map_err(|_| {
@@ -243,8 +262,15 @@ pub(crate) async fn restore(
     let (parts, arriving) = mpsc::channel(PARTS_MAX);
     let decoding = spawn_blocking(|| decode(arriving));
     let (mut body, mut bytes) = (Parts::of(request), 0);
+    let mut beginning = Vec::new();
     while let Some(part) = body.next().await? {
         let is_beginning = bytes < BEGINNING_BYTES;
+        if is_beginning {
+            beginning.extend(part.iter().take(BEGINNING_BYTES as usize));
+        }
+        if bytes >= FOREIGN_BYTES_MAX && !is_backup(&beginning) {
+            break;
+        }
         bytes += part.len() as u64;
         // If the restore is refused, decode only the beginning of the backup. This saves memory:
         // the whole backup might not fit into memory next to the data that the node already has.
@@ -266,10 +292,19 @@ pub(crate) async fn restore(
     if !matches!(decoded, Err(BadBackup::Foreign)) {
         allowed?;
     }
-    let backup = decoded.map_err(|bad| Refusal::new(Code::BadBackup, bad.to_string()))?;
+    if is_snapshot(&beginning) {
+        let detail = "this is a snapshot of etcd: \"dui restore\" converts it and sends it here";
+        return Err(Refusal::new(Code::BadBackup, detail));
+    }
+    let mut backup = decoded.map_err(|bad| Refusal::new(Code::BadBackup, bad.to_string()))?;
+    let revision_before = backup.state.revision();
+    backup.state = backup.state.having_reached(least);
     let limit = TIMEOUT + Duration::from_secs(bytes / STORED_BYTES);
     let cluster = within(limit, app.handle().restore(backup)).await?;
-    Ok(Json(recovered_cluster(&cluster)))
+    Ok(Json(RecoveredCluster {
+        revision_before,
+        ..recovered_cluster(&cluster)
+    }))
 }
 
 /// Decodes a backup while its chunks arrive. If the client disconnects, the sender of

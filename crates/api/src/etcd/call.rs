@@ -9,7 +9,7 @@ use axum::http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderValue, Version};
 use axum::response::Response;
 use dui_client::Code;
-use dui_etcd::{Access, Etcd, Length, Problem};
+use dui_etcd::{Access, Etcd, Length, MethodId, Problem};
 use serde_json::json;
 use tonic::Status;
 
@@ -22,6 +22,8 @@ pub(crate) struct Call {
     /// The role that the client needs.
     pub(super) access: Access,
     pub(super) length: Length,
+    /// The method of a gRPC call.
+    pub(super) method: Option<MethodId>,
 }
 
 /// The protocol of a client of etcd's API.
@@ -56,6 +58,7 @@ impl Call {
             protocol,
             access,
             length,
+            method: MethodId::of(path).filter(|_| protocol == Protocol::Grpc),
         })
     }
 
@@ -108,7 +111,7 @@ fn is_grpc(headers: &HeaderMap) -> bool {
 
 fn is_gateway(path: &str) -> bool {
     let versions = ["/v3/", "/v3beta/", "/v3alpha/"];
-    matches!(path, "/version" | "/health") || versions.iter().any(|it| path.starts_with(it))
+    Etcd::is_page(path) || versions.iter().any(|it| path.starts_with(it))
 }
 
 fn status(refusal: Refusal) -> Status {

@@ -44,6 +44,7 @@ pub(crate) async fn handle(
         protocol,
         access,
         length,
+        ..
     } = call;
     let command = match needs(access) {
         Some(needs) => needs.check(app, &request)?,
@@ -71,7 +72,8 @@ pub(crate) async fn handle(
         })
     });
     let etcd = for_caller.as_ref().unwrap_or_else(|| app.etcd());
-    let request = request.map(|body| Received::new(body, call, in_flight.clone()));
+    let bytes_max = app.handle().request_limits().message_bytes();
+    let request = request.map(|body| Received::new(body, call, in_flight.clone(), bytes_max));
     let answering = async {
         match protocol {
             Protocol::Grpc => etcd.grpc(request).await,

@@ -8,8 +8,10 @@
 
 mod answer;
 mod call;
+mod counted;
 mod handler;
 mod received;
 
 pub(crate) use call::{Call, token};
+pub(crate) use counted::Counted;
 pub(crate) use handler::handle;

@@ -19,7 +19,7 @@ use tonic::Status;
 
 use super::call::{Call, Protocol};
 use crate::exchange::body::INTERVAL;
-use crate::exchange::in_flight::{BODY_BYTES_MAX, InFlight};
+use crate::exchange::in_flight::InFlight;
 use crate::exchange::refusal::Refusal;
 use crate::server::patience::Patience;
 
@@ -28,6 +28,8 @@ pub(super) struct Received {
     body: Body,
     in_flight: Option<InFlight>,
     messages: Messages,
+    /// The longest message that the node reads.
+    bytes_max: usize,
     is_stream: bool,
     takes_turns: bool,
     turn: Option<Turn>,
@@ -40,11 +42,17 @@ type Turn = Pin<Box<dyn Future<Output = Result<Frame<Bytes>, Refusal>> + Send>>;
 
 impl Received {
     /// Wraps the body of a call.
-    pub(super) fn new(body: Body, call: Call, in_flight: Option<InFlight>) -> Self {
+    pub(super) fn new(
+        body: Body,
+        call: Call,
+        in_flight: Option<InFlight>,
+        bytes_max: usize,
+    ) -> Self {
         Self {
             body,
             in_flight,
             messages: Messages::new(call.protocol),
+            bytes_max,
             is_stream: call.length == Length::Stream,
             takes_turns: call.length == Length::Short && !call.reads(),
             turn: None,
@@ -68,7 +76,7 @@ impl Received {
             Messages::Grpc { missing, .. } => missing,
             Messages::Whole { .. } => self.body.size_hint().lower() as usize,
         };
-        let announced = length + missing.min(BODY_BYTES_MAX);
+        let announced = length + missing.min(self.bytes_max);
         if !(self.takes_turns && in_flight.needs_turn(announced)) {
             return in_flight.body_now(length).map(|()| Some(frame));
         }
@@ -229,13 +237,14 @@ mod tests {
     async fn only_a_stream_may_stay_open_behind_a_message() {
         for (length, is_stream) in [(Length::Short, false), (Length::Stream, true)] {
             let call = Call {
+                method: None,
                 protocol: Protocol::Grpc,
                 access: dui_etcd::Access::Read,
                 length,
             };
             let message = Ok::<_, Infallible>(Bytes::from_static(b"\0\0\0\0\x01x"));
             let body = Body::from_stream(stream::iter([message]).chain(stream::pending()));
-            let mut body = Received::new(body, call, None);
+            let mut body = Received::new(body, call, None, 2 << 20);
             assert!(body.frame().await.unwrap().is_ok());
             let next = timeout(INTERVAL * 10, body.frame()).await;
             assert_eq!(next.is_err(), is_stream, "{next:?}");

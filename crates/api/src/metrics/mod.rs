@@ -4,6 +4,7 @@
 //! process. A registry would also duplicate the counters of the protocol core.
 
 mod deprecated;
+mod etcd;
 mod page;
 mod process;
 
@@ -11,6 +12,8 @@ use dui_node::core::{Counters, Histogram, MemberState, SelfInfo, SharedInfo, Sta
 use dui_node::health::{CONDITIONS, Health};
 use dui_node::{Budget, GroupInfo, LeaderState, LeaderStatus};
 
+use crate::backups::Backups;
+pub(crate) use etcd::EtcdFacts;
 pub(crate) use page::CONTENT_TYPE;
 use page::Page;
 pub(crate) use process::Process;
@@ -49,6 +52,9 @@ pub(crate) struct Scraped {
     pub(crate) follower_reads: u64,
     pub(crate) budget: Budget,
     pub(crate) process: Option<Process>,
+    pub(crate) etcd: EtcdFacts,
+    /// `None` unless this node makes scheduled backups.
+    pub(crate) backups: Option<Backups>,
 }
 
 /// Renders all metrics in Prometheus' text format.
@@ -99,6 +105,20 @@ pub(crate) fn text(scraped: &Scraped) -> String {
     let help = "Round-trip time of probes whose first ping was answered.";
     page.family(name, "histogram", help);
     page.histogram(name, &[], &counters.round_trips);
+    if let Some(backups) = &scraped.backups {
+        let help = "Time since the newest scheduled backup; without one, since the node's start.";
+        let age = backups.newest.elapsed().unwrap_or_default().as_secs();
+        page.one("dui_backup_age_seconds", "gauge", help, age);
+        let help = "Scheduled backups that have failed.";
+        page.one(
+            "dui_backup_failures_total",
+            "counter",
+            help,
+            backups.failures,
+        );
+    }
+    let is_led = scraped.leadership.state == LeaderState::Led;
+    page.etcd(&scraped.etcd, is_led, scraped.group.as_ref());
     if let Some(process) = &scraped.process {
         page.process(process);
     }

@@ -186,6 +186,39 @@ async fn the_json_gateway_refuses_in_its_own_form_and_tells_its_version_to_all()
 }
 
 #[tokio::test]
+async fn probes_need_no_token_and_the_metrics_count_a_refused_call() {
+    let ann = TestNode::start("ann", &[]).await;
+    ann.app.require_tokens(Some(tokens(&Role::ALL)));
+    let get = async |path: &str, token: &str| {
+        let request = Request::get(path).header("authorization", format!("Bearer {token}"));
+        let response = ann.router().oneshot(request.body(Body::empty()).unwrap());
+        let response = response.await.unwrap();
+        let status = response.status().as_u16();
+        let body = response.into_body().collect().await.unwrap().to_bytes();
+        (status, String::from_utf8(body.into()).unwrap())
+    };
+    assert_eq!(get("/livez", "").await, (200, "ok\n".into()));
+    let ready = async || {
+        get("/readyz?verbose", "")
+            .await
+            .1
+            .ends_with("linearizable_read ok\nok\n")
+    };
+    eventually("the node is ready", ready).await;
+    refusal(&ann.app, PUT, Some(("token", "read")), HERE).await;
+    assert_eq!(get("/metrics", "guess").await.0, 401);
+    let (_, page) = get("/metrics", "read").await;
+    for line in [
+        "etcd_server_has_leader 1\n",
+        "etcd_server_leader_changes_seen_total 1\n",
+        "etcd_server_quota_backend_bytes 2147483648\n",
+        r#"{grpc_code="PermissionDenied",grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"} 1"#,
+    ] {
+        assert!(page.contains(line), "{line}: {page}");
+    }
+}
+
+#[tokio::test]
 async fn what_is_put_by_grpc_is_read_by_json_at_the_same_port() {
     let ann = TestNode::start("ann", &[]).await;
     let http2 = Http2::connect(ann.settings.client_address).await;

@@ -41,7 +41,9 @@ fn value(page: &str, sample: &str) -> f64 {
 #[tokio::test]
 async fn every_metric_is_documented_and_no_other_is_used() {
     let dir = tempfile::tempdir().unwrap();
-    let page = leader(&dir).await.metrics().await;
+    let ann = leader(&dir).await;
+    ann.app.note_backups(std::time::SystemTime::now(), 0);
+    let page = ann.metrics().await;
     let types = page.lines().filter_map(|line| line.strip_prefix("# TYPE "));
     let families: BTreeSet<_> = types.filter_map(|line| line.split_once(' ')).collect();
     // Parse the table rows in docs/metrics.md, such as `| dui_members | gauge | … |`.

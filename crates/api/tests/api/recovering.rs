@@ -99,7 +99,7 @@ async fn a_copy_is_restored_where_there_is_no_cluster_and_nowhere_else() {
     assert_eq!(state, LeaderState::Unformed, "nothing was changed");
     let restored = bo.client.restore(copy).await.unwrap();
     assert_eq!(Some(restored.recovered_from), before.cluster_id);
-    assert!(restored.revision > restored.revision_before + (1 << 40));
+    assert!((restored.revision_before + (1 << 16)..10_u64.pow(14)).contains(&restored.revision));
     let after = bo.client.leader().await.unwrap();
     assert_eq!(after.cluster_id, Some(restored.cluster_id));
     assert_eq!(after.revision, Some(restored.revision));

@@ -7,6 +7,7 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
+use dui_kv::Limits;
 use prost::Message;
 use prost_reflect::{DeserializeOptions, DynamicMessage, MessageDescriptor};
 use serde_json::Deserializer;
@@ -16,9 +17,9 @@ use super::writer::Writer;
 use super::{descriptors, shapes};
 use crate::error::refused;
 
-/// The largest number of JSON objects and list items in one body. Each object or item can
-/// need a kilobyte of memory. The longest valid transaction stays below this limit.
-const ITEMS_MAX: usize = 8_192;
+/// How many JSON objects and list items a body may have for each part of a transaction. A plain put
+/// has four. Each can need a kilobyte of memory while the body is decoded.
+const ITEMS_PER_PART: usize = 4;
 
 const READ: DeserializeOptions = DeserializeOptions::new().deny_unknown_fields(false);
 
@@ -42,11 +43,11 @@ impl Types {
     }
 
     /// Converts each request in a JSON body to Protobuf.
-    pub(super) fn requests(&self, json: &[u8]) -> Result<Vec<Bytes>, Status> {
+    pub(super) fn requests(&self, json: &[u8], limits: Limits) -> Result<Vec<Bytes>, Status> {
         // Count the JSON objects and their items by counting `{` and `,`. Keys and values do not
         // affect the count, because base64 contains neither character.
         let items = json.iter().filter(|byte| matches!(byte, b'{' | b','));
-        if items.count() > ITEMS_MAX {
+        if items.count() > ITEMS_PER_PART * limits.parts() {
             return Err(refused(dui_kv::Error::TooManyOperations));
         }
         let json = without_breaks(json);
@@ -118,7 +119,10 @@ mod tests {
     };
 
     fn requests(path: &str, json: &str) -> Vec<Bytes> {
-        Types::of(path).unwrap().requests(json.as_bytes()).unwrap()
+        Types::of(path)
+            .unwrap()
+            .requests(json.as_bytes(), Limits::default())
+            .unwrap()
     }
 
     fn put() -> PutRequest {
@@ -177,7 +181,9 @@ mod tests {
         assert_eq!(requests(range, "{}"), [""]);
         assert_eq!(requests(range, "{}\n{}").len(), 2);
         for bad in ["[]", "{", r#"{"key":"?"}"#, r#"{"limit":"x"}"#, "{}x"] {
-            let read = Types::of(range).unwrap().requests(bad.as_bytes());
+            let read = Types::of(range)
+                .unwrap()
+                .requests(bad.as_bytes(), Limits::default());
             let code = read.err().map(|status| status.code());
             assert_eq!(code, Some(tonic::Code::InvalidArgument), "{bad}");
         }
@@ -188,7 +194,7 @@ mod tests {
         let txn = Types::of("/etcdserverpb.KV/Txn").unwrap();
         let refused = |operations: usize| {
             let json = format!(r#"{{"success":[{{}}{}]}}"#, ",{}".repeat(operations - 1));
-            let read = txn.requests(json.as_bytes());
+            let read = txn.requests(json.as_bytes(), Limits::default());
             read.err().map(|status| status.message().to_owned())
         };
         assert_eq!(refused(1_024), None);

@@ -15,13 +15,14 @@ use std::convert::Infallible;
 use std::future::ready;
 
 use bytes::Bytes;
-use dui_kv::{AlarmAction, AlarmRequest};
+use dui_kv::{AlarmAction, AlarmRequest, Limits};
 use dui_node::service::is_read_only;
 use futures_util::{StreamExt, stream};
 use http::header::{ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, Request, Response, StatusCode};
-use http_body_util::{BodyExt, Full, Limited, StreamBody};
+use http_body_util::{BodyExt, Full, LengthLimitError, Limited, StreamBody};
 use hyper::body::{Body as HttpBody, Frame};
+use tokio::time::timeout;
 use tonic::Status;
 use tonic::body::Body;
 
@@ -29,16 +30,14 @@ use self::messages::Types;
 use self::refusal::http_status;
 use crate::codec::{Requests, Responses, decode};
 use crate::error::Problem;
-use crate::kv;
+use crate::grpc::timeout_of;
 use crate::memory::held;
 use crate::methods::{self, Access, Found, Handler, Length};
 use crate::reply::{Claimed, Ready};
-use crate::service::Etcd;
-use crate::unary::{BodyError, REQUEST_BYTES_MAX};
+use crate::service::{Etcd, TIME_MAX};
+use crate::unary::BodyError;
+use crate::{gzip, kv};
 
-/// The maximum size of a JSON request. It is a third larger than the limit for gRPC,
-/// because JSON encodes bytes as base64.
-const JSON_BYTES_MAX: usize = REQUEST_BYTES_MAX * 4 / 3;
 /// The size of the prefix that gRPC puts before each message.
 const FRAME_BYTES: usize = 5;
 /// The gateway's name for the gRPC header `hasleader`.
@@ -47,13 +46,18 @@ const WANTS_LEADER: &str = "grpc-metadata-hasleader";
 impl Etcd {
     /// The access level that a client needs for a path. The path is either a gRPC method
     /// (`/etcdserverpb.KV/Put`), or a path that [`Self::json`] serves (`/v3/kv/put`,
-    /// `/version`, `/health`). Returns `None` if the path does not exist.
+    /// `/version`, `/health`, `/livez`, `/readyz`). Returns `None` if the path does not exist.
     pub fn role(path: &str) -> Option<Access> {
-        if pages::ALL.contains(&path) {
+        if Self::is_page(path) {
             return Some(Access::Anyone);
         }
         let access = methods::by_path(path).access();
         access.or_else(|| methods::by_json(path).access())
+    }
+
+    /// Whether `path` is `/version`, `/health`, `/livez`, `/readyz`, or one check of the last two.
+    pub fn is_page(path: &str) -> bool {
+        pages::has(path)
     }
 
     /// Whether this request is read-only, although other requests of the same method can write.
@@ -71,7 +75,7 @@ impl Etcd {
         length.unwrap_or(Length::Short)
     }
 
-    /// Answers a request for `/version`, `/health`, or a path that begins with
+    /// Answers a request for a [page](Self::is_page), or for a path that begins with
     /// `/v3`. The caller must have checked the client's [role](Self::role).
     pub async fn json<B>(&self, request: Request<B>) -> Response<Body>
     where
@@ -80,7 +84,7 @@ impl Etcd {
     {
         let (head, body) = request.into_parts();
         let path = head.uri.path();
-        let is_page = pages::ALL.contains(&path);
+        let is_page = Self::is_page(path);
         let found = methods::by_json(path);
         if !is_page && matches!(found, Found::Nothing) {
             return text(StatusCode::NOT_FOUND, "Not Found\n".into());
@@ -94,12 +98,24 @@ impl Etcd {
             return response;
         }
         if is_page {
-            let (status, page) = pages::page(self, &head.uri).await;
-            return json(status, page);
+            return match pages::page(self, &head.uri).await {
+                (status, page) if page.starts_with(b"{") => json(status, page),
+                (status, page) => text(status, page),
+            };
         }
         let wanted = head.headers.get(WANTS_LEADER);
         let wants_leader = wanted.is_some_and(|value| value == "true");
-        let response = self.transcode(found, body, wants_leader).await;
+        let limit = head.headers.get("grpc-timeout");
+        let limit = limit.and_then(|it| timeout_of(it.to_str().ok()?));
+        let etcd = self
+            .clone()
+            .with_timeout(limit.unwrap_or_default().max(TIME_MAX));
+        let answering = etcd.transcode(found, body, wants_leader);
+        let response = match limit {
+            Some(limit) => (timeout(limit, answering).await)
+                .unwrap_or_else(|_| Err(Status::deadline_exceeded("context deadline exceeded"))),
+            None => answering.await,
+        };
         response.unwrap_or_else(|status| in_json(&status))
     }
 
@@ -116,17 +132,20 @@ impl Etcd {
     {
         let method = found.method()?;
         let types = Types::of(method.path)?;
-        let body = Limited::new(body, JSON_BYTES_MAX).collect().await;
-        let body = body.map_err(|error| match error.downcast::<Status>() {
-            Ok(status) => *status,
-            Err(error) => Status::invalid_argument(format!(
-                "{error}: a request has at most {JSON_BYTES_MAX} bytes"
+        // JSON encodes bytes as base64, which is a third longer.
+        let bytes_max = self.limits().message_bytes() * 4 / 3;
+        let body = Limited::new(body, bytes_max).collect().await;
+        let body = body.map_err(|error| match error.is::<LengthLimitError>() {
+            true => Status::invalid_argument(format!(
+                "{error}: a request has at most {bytes_max} bytes"
             )),
+            // The status of a refusal can lie below the errors of the HTTP libraries.
+            false => Status::from_error(error),
         })?;
         if wants_leader && !self.service().has_leader().await {
             return Err(Problem::NoLeader.status());
         }
-        let mut requests = types.requests(&body.to_bytes())?.into_iter();
+        let mut requests = types.requests(&body.to_bytes(), self.limits())?.into_iter();
         if let Handler::Unary(_) | Handler::Long(_) = method.handler {
             let request = requests.next().unwrap_or_default();
             let reply = self.call(method, request).await?;
@@ -148,16 +167,27 @@ impl Etcd {
 }
 
 fn only_reads(path: &str, body: &Bytes) -> Result<bool, Status> {
+    // The handler applies the limits of the node.
+    let limits = Limits::HIGHEST;
     let (method, request) = match methods::by_path(path) {
-        Found::Method(method) => (method, body.slice(body.len().min(FRAME_BYTES)..)),
+        Found::Method(method) => {
+            let message = body.slice(body.len().min(FRAME_BYTES)..);
+            match body.first() {
+                None | Some(0) => (method, message),
+                Some(_) => {
+                    let length = gzip::inflated_length(&message, limits.message_bytes())?;
+                    (method, gzip::inflate(&message, length)?)
+                }
+            }
+        }
         _ => {
             let method = methods::by_json(path).method()?;
-            let requests = Types::of(method.path)?.requests(body)?;
+            let requests = Types::of(method.path)?.requests(body, limits)?;
             (method, requests.into_iter().next().unwrap_or_default())
         }
     };
     match method.path {
-        "/etcdserverpb.KV/Txn" => Ok(is_read_only(&kv::decode_txn(request)?)),
+        "/etcdserverpb.KV/Txn" => Ok(is_read_only(&kv::decode_txn(request, limits)?)),
         "/etcdserverpb.Maintenance/Alarm" => {
             let asked: AlarmRequest = decode(request)?;
             Ok(asked.action() == AlarmAction::Get)

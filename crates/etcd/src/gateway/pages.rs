@@ -1,5 +1,6 @@
-//! Pages: etcd's plain HTTP endpoints `/version` and `/health`.
+//! Pages: etcd's plain HTTP endpoints `/version`, `/health`, `/livez` and `/readyz`.
 
+use std::fmt::Write;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,56 +11,138 @@ use tokio::time::timeout;
 use crate::maintenance::VERSION;
 use crate::service::Etcd;
 
-const VERSION_PATH: &str = "/version";
-const HEALTH_PATH: &str = "/health";
-/// The paths of all pages.
-pub(super) const ALL: [&str; 2] = [VERSION_PATH, HEALTH_PATH];
-
-/// The longest time that a health check waits for the leader. After this time, the node
-/// reports that it is unhealthy.
+/// The longest time that a check waits. After this time, it fails.
 const HEALTH_TIME: Duration = Duration::from_secs(1);
 
-/// Returns one of the pages in [`ALL`].
-pub(super) async fn page(etcd: &Etcd, uri: &Uri) -> (StatusCode, Bytes) {
-    if uri.path() == VERSION_PATH {
-        let version = format!(r#"{{"etcdserver":"{VERSION}","etcdcluster":"3.5.0"}}"#);
-        return (StatusCode::OK, version.into());
-    }
-    let query = uri.query().unwrap_or_default();
-    let asks = |wanted: &str| query.split('&').any(|pair| pair == wanted);
-    let allows_alarm = asks("exclude=NOSPACE");
-    // With `serializable=true`, the client only wants to know whether the process answers.
-    // So skip the checks for a leader and for alarms.
-    let healthy = (StatusCode::OK, r#"{"health":"true"}"#.into());
-    if asks("serializable=true") {
-        return healthy;
-    }
-    // As in etcd, a read through the leader is a part of the check.
-    match is_healthy(etcd, allows_alarm).await && takes_part(etcd).await {
-        true => healthy,
-        false => (
-            StatusCode::SERVICE_UNAVAILABLE,
-            r#"{"health":"false"}"#.into(),
+/// The node's loop answers.
+const SERIALIZABLE: &str = "serializable_read";
+/// The node does its part in the managers' log.
+const CORRUPTION: &str = "data_corruption";
+/// A read through the leader succeeds.
+const LINEARIZABLE: &str = "linearizable_read";
+
+/// Whether `path` is a page.
+pub(super) fn has(path: &str) -> bool {
+    matches!(path, "/version" | "/health") || checks_of(path).is_some()
+}
+
+/// The checks of `/livez` or `/readyz`, or the single one of a path like `/readyz/NAME`.
+fn checks_of(path: &str) -> Option<&'static [&'static str]> {
+    let (all, rest): (&'static [&str], _) = match path.strip_prefix("/livez") {
+        Some(rest) => (&[SERIALIZABLE], rest),
+        None => (
+            &[CORRUPTION, SERIALIZABLE, LINEARIZABLE],
+            path.strip_prefix("/readyz")?,
         ),
+    };
+    match rest.strip_prefix('/') {
+        Some(name) => all.chunks(1).find(|one| one[0] == name),
+        None => rest.is_empty().then_some(all),
     }
 }
 
-/// Whether this node does its part in the managers' log. A voter with a damaged log can still
-/// forward a read, but a rolling restart must not go on.
-async fn takes_part(etcd: &Etcd) -> bool {
-    let health = timeout(HEALTH_TIME, etcd.handle().health()).await;
-    matches!(health, Ok(Ok(health)) if health.consensus_faults().next().is_none())
+/// Returns a page.
+pub(super) async fn page(etcd: &Etcd, uri: &Uri) -> (StatusCode, Bytes) {
+    let query: Vec<&str> = uri.query().unwrap_or_default().split('&').collect();
+    let (is_well, page) = match checks_of(uri.path()) {
+        Some(checks) => probe(etcd, checks, &query).await,
+        None if uri.path() == "/health" => {
+            let reason = unhealthy(etcd, &query).await;
+            let is_well = reason.is_none();
+            let reason = reason.unwrap_or_default();
+            let page = format!(r#"{{"health":"{is_well}","reason":"{reason}"}}"#);
+            (is_well, page)
+        }
+        None => {
+            let version = format!(r#"{{"etcdserver":"{VERSION}","etcdcluster":"3.5.0"}}"#);
+            (true, version)
+        }
+    };
+    match is_well {
+        true => (StatusCode::OK, page.into()),
+        false => (StatusCode::SERVICE_UNAVAILABLE, page.into()),
+    }
 }
 
-/// Returns `true` if the cluster has a leader and has no active alarm. If `allows_alarm` is true,
-/// alarms are ignored.
-async fn is_healthy(etcd: &Etcd, allows_alarm: bool) -> bool {
+/// Runs the checks that the query does not exclude.
+async fn probe(etcd: &Etcd, checks: &[&str], query: &[&str]) -> (bool, String) {
+    let (mut is_well, mut lines) = (true, String::new());
+    for check in checks.iter().filter(|check| !excludes(query, check)) {
+        let fault = match *check {
+            SERIALIZABLE => stalled(etcd).await,
+            CORRUPTION => apart(etcd).await,
+            _ => has_alarm(etcd).await.err(),
+        };
+        is_well &= fault.is_none();
+        let _ = match fault {
+            None => writeln!(lines, "[+]{check} ok"),
+            Some(fault) => writeln!(lines, "[-]{check} failed: {fault}"),
+        };
+    }
+    let is_verbose = query
+        .iter()
+        .any(|it| it.split('=').next() == Some("verbose"));
+    match is_well {
+        true if is_verbose => (true, lines + "ok\n"),
+        true => (true, "ok\n".into()),
+        false => (false, lines + "\n"),
+    }
+}
+
+fn excludes(query: &[&str], name: &str) -> bool {
+    let mut excluded = query.iter().filter_map(|it| it.strip_prefix("exclude="));
+    excluded.any(|it| it == name)
+}
+
+/// Why `/health` fails, in etcd's words where it has some.
+async fn unhealthy(etcd: &Etcd, query: &[&str]) -> Option<&'static str> {
+    // Such a client only wants to know whether the process answers.
+    if query.contains(&"serializable=true") {
+        return None;
+    }
+    match has_alarm(etcd).await {
+        Err(_) => Some("RAFT NO LEADER"),
+        Ok(true) if !excludes(query, "NOSPACE") => Some("ALARM NOSPACE"),
+        Ok(_) => apart(etcd).await,
+    }
+}
+
+async fn stalled(etcd: &Etcd) -> Option<&'static str> {
+    let answer = timeout(HEALTH_TIME, etcd.handle().this()).await;
+    (!matches!(answer, Ok(Ok(_)))).then_some("the node does not answer")
+}
+
+/// A voter with a damaged log can still forward a read, but a rolling restart must not go on.
+async fn apart(etcd: &Etcd) -> Option<&'static str> {
+    let health = timeout(HEALTH_TIME, etcd.handle().health()).await;
+    let takes_part = matches!(health, Ok(Ok(it)) if it.consensus_faults().next().is_none());
+    (!takes_part).then_some("this node does not follow the managers' log: see dui health")
+}
+
+/// Asks the leader whether an alarm is set.
+async fn has_alarm(etcd: &Etcd) -> Result<bool, &'static str> {
     // An empty request returns all alarms.
     let asked = etcd
         .service()
         .change(Change::Alarm(AlarmRequest::default()));
-    let Ok(Ok(response)) = timeout(HEALTH_TIME, asked).await else {
-        return false;
-    };
-    allows_alarm || matches!(response.body, Body::Alarms(alarms) if alarms.is_empty())
+    match timeout(HEALTH_TIME, asked).await {
+        Ok(Ok(response)) => Ok(!matches!(response.body, Body::Alarms(all) if all.is_empty())),
+        _ => Err("etcdserver: no leader"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_probe_has_all_its_checks_or_the_one_that_its_path_names() {
+        assert_eq!(checks_of("/livez"), Some(&[SERIALIZABLE][..]));
+        assert_eq!(checks_of("/readyz").map(<[_]>::len), Some(3));
+        let one = checks_of("/readyz/linearizable_read");
+        assert_eq!(one, Some(&[LINEARIZABLE][..]));
+        for other in ["/livez/linearizable_read", "/livezz", "/readyz/", "/"] {
+            assert!(!has(other), "{other}");
+        }
+    }
 }

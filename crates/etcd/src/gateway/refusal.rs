@@ -8,9 +8,9 @@ use tonic::{Code, Status};
 #[derive(Serialize)]
 struct Refusal<'a> {
     error: &'a str,
+    code: i32,
     /// The same string as `error`. Etcd also sends this string in both fields.
     message: &'a str,
-    code: i32,
 }
 
 /// The body of the response to a refused request.
@@ -81,7 +81,7 @@ mod tests {
         let exists = refused(dui_kv::Error::LeaseExists);
         assert_eq!(http_status(exists.code()), StatusCode::BAD_REQUEST);
         let text = "etcdserver: requested lease not found";
-        let refusal = format!(r#"{{"error":"{text}","message":"{text}","code":5}}"#);
+        let refusal = format!(r#"{{"error":"{text}","code":5,"message":"{text}"}}"#);
         assert_eq!(body(&status), refusal);
         let line = r#"{"error":{"grpc_code":14,"http_code":503,"message":"etcdserver: no leader","http_status":"Service Unavailable"}}"#;
         assert_eq!(last_line(&Problem::NoLeader.status()), line);

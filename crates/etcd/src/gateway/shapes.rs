@@ -28,6 +28,7 @@ pub(super) enum Type {
 /// The shapes of the request and the response. `method` is the last part of the gRPC path.
 pub(super) fn of(method: &str) -> Option<(&'static str, &'static str)> {
     Some(match method {
+        "Adopt" => ("adoption", "outcomes"),
         "Alarm" => ("alarm_action", "alarms"),
         "AuthStatus" => ("nothing", "auth_status"),
         "Authenticate" => ("login", "token"),
@@ -147,6 +148,11 @@ pub(super) const SHAPES: &[(&str, &[Field])] = &[
     ("event", &[(1, "type", Names(&["PUT", "DELETE"])), (2, "kv", ENTRY), (3, "prev_kv", ENTRY)]),
 
     // --- leases ---
+    ("adoption", &[
+        (1, "above", I64), (2, "entries", List(&ENTRY)),
+        (3, "leases", List(&Object("adopted_lease"))), (4, "txn", Object("txn")),
+    ]),
+    ("adopted_lease", &[(1, "ID", I64), (2, "TTL", I64), (3, "left", I64)]),
     ("grant", &[(1, "TTL", I64), (2, "ID", I64)]),
     ("lease", &[HEADER, (2, "ID", I64), (3, "TTL", I64)]),
     ("lease_id", &[(1, "ID", I64)]),

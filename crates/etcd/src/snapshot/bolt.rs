@@ -17,17 +17,17 @@ use std::mem;
 pub(super) const PAGE_BYTES: usize = 4_096;
 /// The id of the page that contains the list of free pages. This list is empty.
 const FREE_PAGES: u64 = 2;
-const MAGIC: u32 = 0xed0c_daed;
-const VERSION: u32 = 2;
+pub(super) const MAGIC: u32 = 0xed0c_daed;
+pub(super) const VERSION: u32 = 2;
 
 /// Size of the header of a page. The header of each item has the same size.
-const HEADER_BYTES: usize = 16;
+pub(super) const HEADER_BYTES: usize = 16;
 /// The flag that marks an item whose value is a bucket.
-const BUCKET: u64 = 1;
+pub(super) const BUCKET: u64 = 1;
 
 /// The kinds of pages.
-const BRANCH: u16 = 1;
-const LEAF: u16 = 2;
+pub(super) const BRANCH: u16 = 1;
+pub(super) const LEAF: u16 = 2;
 const HEAD: u16 = 4;
 const FREE: u16 = 16;
 
@@ -50,7 +50,7 @@ pub(super) fn head(root: u64, all_pages: u64) -> Vec<u8> {
 }
 
 /// FNV-1a with 64 bits.
-fn checksum(bytes: &[u8]) -> u64 {
+pub(super) fn checksum(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
         (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
     })

@@ -2,11 +2,14 @@
 //!
 //! `etcdctl snapshot save` stores this file, and `etcdctl snapshot restore` creates an etcd
 //! cluster from it. The node generates the file during the transfer, from a clone of the
-//! store. So a slow client does not delay any writes.
+//! store. So a slow client does not delay any writes. `dui restore` reads such files, whether
+//! etcd or dui has written them.
 
 mod bolt;
 mod buckets;
 mod file;
+mod pages;
+mod read;
 #[cfg(test)]
 mod tests;
 
@@ -18,6 +21,8 @@ use ring::digest::{Context, SHA256};
 use tonic::Status;
 
 use self::file::File;
+pub use self::pages::{BadSnapshot, is_snapshot};
+pub use self::read::{SnapshotContent, SnapshotFile};
 use crate::codec::Responses;
 use crate::proto::etcdserverpb::SnapshotResponse;
 use crate::service::{Etcd, apart};

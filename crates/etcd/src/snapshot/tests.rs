@@ -3,9 +3,11 @@
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeSet;
+use std::io::Cursor;
 
 use dui_kv::{
-    Change, Command, CompactionRequest, DeleteRangeRequest, LeaseGrantRequest, PutRequest,
+    Change, Command, CompactionRequest, DeleteRangeRequest, Entry, Keys, LeaseGrantRequest,
+    PutRequest,
 };
 use ring::digest::digest;
 
@@ -198,5 +200,77 @@ fn trees_of_any_size_can_be_read() {
         reader.tree(root, true, &mut items);
         let keys = items.iter().map(|(key, _, _)| key.clone());
         assert!(keys.eq((0..count).map(|key| format!("{key:017}").into_bytes())));
+    }
+}
+
+/// The file that `etcdctl snapshot save` gets, without its hash.
+fn pages_of(store: &Store) -> Vec<u8> {
+    File::new(store).flatten().collect()
+}
+
+fn read(file: &[u8]) -> Result<SnapshotContent, BadSnapshot> {
+    SnapshotFile(Cursor::new(file)).read(drop)
+}
+
+#[test]
+fn a_snapshot_is_read_back_with_revisions_versions_and_leases() {
+    let (store, newest) = (store(), |store: &Store| -> Vec<Entry> {
+        let all = store.newest(Keys::ALL);
+        all.map(|it| it.fields().into()).collect()
+    });
+    let pages = pages_of(&store);
+    let file = [&pages, digest(&SHA256, &pages).as_ref()].concat();
+    let content = read(&file).unwrap();
+    assert_eq!(newest(&content.store), newest(&store));
+    assert_eq!(content.store.revision(), store.revision());
+    assert_eq!(content.store.lease(-7, 0).unwrap().ttl, 60);
+    assert!(content.store.lease_keys(7).eq(store.lease_keys(7)));
+    assert!(content.has_hash && !read(&pages).unwrap().has_hash);
+
+    let why = |file: &[u8]| read(file).unwrap_err().to_string();
+    assert!(why(&file[..file.len() / 2]).contains("bytes instead of"));
+    assert!(why(&file[..file.len() - 1]).contains("middle of a page"));
+    assert!(why(b"SQLite format 3").contains("no snapshot of etcd"));
+    let mut flipped = file.clone();
+    let value = file.windows(9).position(|it| it == [1; 9]).unwrap();
+    flipped[value + 4] ^= 1;
+    assert!(why(&flipped).contains("hash is wrong"));
+}
+
+#[test]
+fn the_revision_of_a_store_without_keys_is_that_of_its_compaction() {
+    let store = Store::default().continued_at(5_000);
+    assert_eq!(read(&pages_of(&store)).unwrap().store.revision(), 5_000);
+}
+
+#[test]
+fn no_damage_to_the_header_of_a_page_or_item_upsets_the_reader() {
+    let mut store = Store::default();
+    for key in 1..4 {
+        let (key, value) = (vec![key], vec![1; 3_000]);
+        let change = Some(Change::Put(PutRequest {
+            key,
+            value,
+            ..PutRequest::default()
+        }));
+        store.apply(&Command { now_ms: 1, change }).unwrap();
+    }
+    let (good, mut reasons) = (pages_of(&store), BTreeSet::new());
+    let headers = (0..good.len()).filter(|at| at % PAGE_BYTES < 64);
+    for (at, byte) in headers.flat_map(|at| [(at, 0xff), (at, good[at].wrapping_add(1))]) {
+        let mut bad = good.clone();
+        bad[at] = byte;
+        reasons.extend(read(&bad).err().map(|it| it.to_string()));
+    }
+    for reason in [
+        "used twice",
+        "outside the file",
+        "outside its place",
+        "wrong header",
+    ] {
+        assert!(
+            reasons.iter().any(|it| it.contains(reason)),
+            "{reason}: {reasons:?}"
+        );
     }
 }

@@ -12,6 +12,7 @@ mod renewals;
 mod replica;
 mod seen;
 mod time;
+mod tuning;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -122,6 +123,21 @@ impl Consistent {
             tunnel = self.0.tunnels.next() => Some(tunnel),
             () = self.0.core.stopped() => None,
         }
+    }
+
+    /// How often this node has learned of another leader, the first one included.
+    pub fn leader_changes(&self) -> u64 {
+        self.replica().leader_changes.load(Ordering::Relaxed)
+    }
+
+    /// How many writes of this node's clients have got no answer from the managers.
+    pub fn failed_writes(&self) -> u64 {
+        self.replica().failed_writes.load(Ordering::Relaxed)
+    }
+
+    /// Waits until this node votes.
+    pub async fn voting(&self) {
+        self.replica().voting().await;
     }
 
     // --- on a manager that votes ---

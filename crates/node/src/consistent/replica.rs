@@ -24,6 +24,7 @@ use super::reads::Reads;
 use super::renewals::Renewals;
 use super::seen::Seen;
 use super::time::AgreedTime;
+use super::tuning::Tuning;
 use crate::clock;
 use crate::service::Error;
 
@@ -49,7 +50,10 @@ pub(crate) struct Replica {
     follower_reads: Reads<Result<Store, Failure>>,
     /// How many reads this node has answered as a follower.
     pub(super) followed: AtomicU64,
+    pub(super) leader_changes: AtomicU64,
+    pub(crate) failed_writes: AtomicU64,
     pub(super) room: Semaphore,
+    pub(crate) tuning: Tuning,
 }
 
 #[derive(Debug, Default)]
@@ -60,6 +64,8 @@ struct Known {
     lead: Option<Lead>,
     /// While there is no leader: when there last was one, or when the node started.
     led_at: Duration,
+    /// The latest leader, also while there is none.
+    last_leader: Option<NodeId>,
 }
 
 /// One term in which this manager leads.
@@ -128,7 +134,10 @@ impl Replica {
             reads: Reads::new(),
             follower_reads: Reads::new(),
             followed: AtomicU64::new(0),
+            leader_changes: AtomicU64::new(0),
+            failed_writes: AtomicU64::new(0),
             room: Semaphore::new(ROOM_KIB),
+            tuning: Tuning::default(),
         }
     }
 
@@ -194,6 +203,12 @@ impl Replica {
         let _ = updates.wait_for(is_other).await;
     }
 
+    /// Waits until this manager is a voter.
+    pub(super) async fn voting(&self) {
+        // The channel cannot be closed here, because the replica owns its sender.
+        let _ = self.known.subscribe().wait_for(|it| it.seen.votes).await;
+    }
+
     /// Waits until there is no leader.
     pub(super) async fn leaderless(&self) {
         let mut updates = self.known.subscribe();
@@ -223,6 +238,10 @@ impl Replica {
             if known.lead.as_ref().map(|lead| lead.term) != leads {
                 self.time().follow(clock::mono());
                 known.lead = leads.and_then(lead);
+            }
+            if seen.leader.is_some() && seen.leader != known.last_leader {
+                known.last_leader = seen.leader;
+                self.leader_changes.fetch_add(1, Ordering::Relaxed);
             }
             let is_new = known.seen != seen;
             copy_changed = known.seen.votes != seen.votes;
@@ -326,7 +345,10 @@ impl Replica {
 
     /// Writes a change, and waits until this manager has applied it.
     pub(crate) async fn write(&self, change: Change) -> Result<Response, Error> {
-        change.check()?;
+        // A client cannot make an adoption by itself: the service refuses each put without a key.
+        if !change.is_adoption() {
+            change.check_within(self.tuning.limits())?;
+        }
         let group = self.led_group()?;
         let kib = change.encoded_len() / 1_024 + 1;
         // The semaphore is never closed, so `acquire_many` cannot fail.

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use dui_kv::{Header, Store};
+use dui_kv::{Header, Limits, Store};
 use tokio::time::sleep;
 
 use super::error::Error;
@@ -87,6 +87,11 @@ impl Service {
     /// Lets this node reach leaders of older releases, for as long as `adapter` lives.
     pub fn reach_older_leaders(&self, adapter: Weak<dyn OlderLeader>) {
         self.state().links.add_adapter(adapter);
+    }
+
+    /// The limits of a request on this node.
+    pub fn limits(&self) -> Limits {
+        self.replica().tuning.limits()
     }
 
     /// Whether this node knows a leader. Waits out an election.

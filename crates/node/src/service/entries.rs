@@ -1,8 +1,10 @@
 //! Entries: reads, writes, transactions, compactions and alarms.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use dui_kv::{
-    AlarmAction, Body, Change, DeleteRangeRequest, Header, Operation, PutRequest, Query, Range,
-    RangeRequest, Record, RequestOp, Response, TxnRequest,
+    Adoption, AlarmAction, Body, Change, DeleteRangeRequest, Header, Limits, Operation, PutRequest,
+    Query, Range, RangeRequest, Record, RequestOp, Response, TxnRequest,
 };
 use prost::Message;
 use tokio::time::timeout;
@@ -93,7 +95,21 @@ impl Service {
 
     /// Like [`Self::change`], for a caller that passes the answer on.
     pub async fn write(&self, change: Change) -> Result<Reply, Error> {
-        self.call(Write::new(change)?).await
+        let write = Write::new(change, self.limits())?;
+        let is_counted = write.plan().2 != Effect::Reads && !self.is_forwarded;
+        let mut pending = Pending(is_counted.then(|| &self.replica().failed_writes));
+        let written = self.call(write).await;
+        if matches!(written, Ok(_) | Err(Error::Refused(_))) {
+            pending.0 = None;
+        }
+        written
+    }
+
+    /// Takes over entries and leases of another store, with their revisions. The reply is that of
+    /// the adoption's transaction.
+    pub async fn adopt(&self, adoption: Adoption) -> Result<Reply, Error> {
+        adoption.check(self.limits())?;
+        self.call(adoption).await
     }
 
     /// Writes on this node, as a step of a long request. Without the timeout, the write could wait
@@ -161,6 +177,17 @@ impl Service {
     }
 }
 
+/// Counts a write as failed unless it is answered. A client that gives up drops the write.
+struct Pending<'a>(Option<&'a AtomicU64>);
+
+impl Drop for Pending<'_> {
+    fn drop(&mut self) {
+        if let Some(failed) = self.0 {
+            failed.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+}
+
 /// The result of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -210,13 +237,37 @@ impl Call for RangeRequest {
     }
 }
 
+impl Call for Adoption {
+    type Output = Reply;
+
+    fn plan(&self) -> Plan {
+        Plan(Method::Adopt, Needs::Leader, Effect::Writes)
+    }
+
+    fn encoded(&self) -> Vec<u8> {
+        self.encode_to_vec()
+    }
+
+    async fn run(mut self, service: &Service) -> Result<Reply, Error> {
+        let header = service.header(0)?;
+        self.check(service.limits())?;
+        self.txn.normalize();
+        service.copy()?.visits(&self.txn)?;
+        let response = service.replica().write(self.into_change()).await?;
+        Ok(Reply::local(response, header))
+    }
+}
+
 /// A change that a client may make. The other kinds are reserved for the leader.
 #[derive(Clone)]
 pub(super) struct Write(Change, Plan);
 
 impl Write {
-    pub(super) fn new(mut change: Change) -> Result<Self, Error> {
-        change.check()?;
+    pub(super) fn new(mut change: Change, limits: Limits) -> Result<Self, Error> {
+        change.check_within(limits)?;
+        if let Change::Txn(txn) = &mut change {
+            txn.normalize();
+        }
         let writing = |method| Plan(method, Needs::Leader, Effect::Writes);
         let reserved = || Error::Unsupported("dui: a client cannot make this change".into());
         let plan = match &mut change {
@@ -236,21 +287,23 @@ impl Write {
                 Plan(Method::Alarm, Needs::Leader, Effect::Reads)
             }
             Change::Alarm(_) => writing(Method::Alarm),
-            Change::Once(once) => match Self::new(once.change.take().ok_or_else(reserved)?)? {
-                read @ Self(_, Plan(.., Effect::Reads)) => return Ok(read),
-                Self(
-                    inner,
-                    Plan(Method::Txn | Method::Compact | Method::Grant | Method::Revoke, ..),
-                ) => {
-                    once.change = Some(inner);
-                    Plan(Method::Once, Needs::Leader, Effect::Idempotent)
+            Change::Once(once) => {
+                match Self::new(once.change.take().ok_or_else(reserved)?, limits)? {
+                    read @ Self(_, Plan(.., Effect::Reads)) => return Ok(read),
+                    Self(
+                        inner,
+                        Plan(Method::Txn | Method::Compact | Method::Grant | Method::Revoke, ..),
+                    ) => {
+                        once.change = Some(inner);
+                        Plan(Method::Once, Needs::Leader, Effect::Idempotent)
+                    }
+                    _ => {
+                        return Err(Error::Unsupported(
+                            "dui: a request of this kind has no id".into(),
+                        ));
+                    }
                 }
-                _ => {
-                    return Err(Error::Unsupported(
-                        "dui: a request of this kind has no id".into(),
-                    ));
-                }
-            },
+            }
             _ => return Err(reserved()),
         };
         Ok(Self(change, plan))

@@ -168,7 +168,7 @@ impl Call for LeaseQuery {
     async fn run(self, service: &Service) -> Result<LeaseState, Error> {
         let (store, id) = (service.consistent.read().await?, self.id);
         let header = Some(service.header(store.revision())?);
-        let lease = store.lease(id, service.consistent.now_ms());
+        let lease = store.lease_until_removed(id, service.consistent.now_ms());
         let keys = match self.keys && lease.is_some() {
             true => {
                 let keys = move || store.lease_keys(id).map(<[u8]>::to_vec).collect();

@@ -41,6 +41,8 @@ pub enum Method {
     List = 17,
     /// Opens a stream of watches.
     Watch = 18,
+    /// Takes over entries and leases of another store.
+    Adopt = 19,
 }
 
 impl Method {

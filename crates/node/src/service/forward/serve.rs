@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use dui_kv::{Change, LeaseIds, Once, RangeRequest, TxnRequest};
+use dui_kv::{Adoption, Change, LeaseIds, Once, RangeRequest, TxnRequest};
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt};
 use prost::bytes::Bytes;
@@ -26,9 +26,6 @@ use crate::service::lock::shown::{AllQueues, Looked};
 use crate::service::reply::{FREE_BYTES, Output, send_counted};
 use crate::service::route::{Call, Effect};
 use crate::streams::Tunnel;
-
-/// The largest message that a node accepts. The client port has the same limit.
-const REQUEST_BYTES_MAX: usize = 2 << 20;
 
 /// Accepts links until the node stops.
 pub(crate) async fn serve(service: Service, links: Arc<Tunnels>) {
@@ -71,7 +68,7 @@ async fn receive(
     let unknown =
         || Error::Unsupported("dui: the leader does not know this request: upgrade it".into());
     let (method, first) = (method.ok_or_else(unknown)?, channel.part().await?);
-    if first.length() > REQUEST_BYTES_MAX {
+    if first.length() > service.limits().message_bytes() {
         return Err(dui_kv::Error::TooLarge.into());
     }
     let budget = &service.node().budget;
@@ -115,17 +112,18 @@ type Running<'a> = BoxFuture<'a, Result<(), Error>>;
 
 impl<'a> Request<'a> {
     fn start(self, method: Method, bytes: Bytes) -> Result<Running<'a>, Error> {
+        let limits = self.service.limits();
         Ok(match method {
             Method::Range => self.call::<RangeRequest>(decode(bytes)?),
             Method::Put => self.write(Change::Put(decode(bytes)?))?,
             Method::Delete => self.write(Change::Delete(decode(bytes)?))?,
             Method::Txn => {
-                TxnRequest::check_bytes(&bytes)?;
+                TxnRequest::check_bytes_within(&bytes, limits)?;
                 self.write(Change::Txn(decode(bytes)?))?
             }
             Method::Compact => self.write(Change::Compact(decode(bytes)?))?,
             Method::Once => {
-                Once::check_bytes(&bytes)?;
+                Once::check_bytes_within(&bytes, limits)?;
                 self.write(Change::Once(decode(bytes)?))?
             }
             Method::Alarm => self.write(Change::Alarm(decode(bytes)?))?,
@@ -139,12 +137,14 @@ impl<'a> Request<'a> {
             Method::Wait => self.call::<Wanted>(decode(bytes)?),
             Method::Look => self.call::<Looked>(decode(bytes)?),
             Method::List => self.call(AllQueues {}),
+            Method::Adopt => self.call::<Adoption>(decode(bytes)?),
             Method::Watch => Box::pin(self.watch()),
         })
     }
 
     fn write(self, change: Change) -> Result<Running<'a>, Error> {
-        Ok(self.call(Write::new(change)?))
+        let write = Write::new(change, self.service.limits())?;
+        Ok(self.call(write))
     }
 
     fn call<C: Call + 'a>(mut self, call: C) -> Running<'a> {

@@ -26,11 +26,9 @@ use crate::service::forward::method::Method;
 use crate::service::forward::older::Items;
 use crate::service::route::PAUSE_MAX;
 
-/// How often a client gets a progress notification for an idle watch. Etcd uses the same interval.
-const REPORT_EVERY: Duration = Duration::from_secs(600);
-/// Each stream adds 0 to 59 of these units to `REPORT_EVERY`. So streams that were opened at the
-/// same time send their notifications at different times.
-const REPORT_APART: Duration = Duration::from_secs(1);
+/// Each stream lengthens its interval of progress notifications by less than a tenth, in this many
+/// steps. So streams that were opened at the same time send them at different times.
+const REPORT_STEPS: u32 = 60;
 /// How long a node without a leader waits before it refuses a watch. Etcd's clients try again
 /// without a pause.
 const REFUSAL_DELAY: Duration = Duration::from_millis(250);
@@ -156,7 +154,8 @@ impl Service {
         requests: Borrowed<'a, WatchRequest>,
     ) -> Result<Borrowed<'a, WatchReply>, Error> {
         let feed = self.state().feeds.open(self.client.as_ref())?;
-        let every = REPORT_EVERY + REPORT_APART * (feed.number() % 60) as u32;
+        let every = self.replica().tuning.progress_every();
+        let every = every + every / 10 / REPORT_STEPS * (feed.number() as u32 % REPORT_STEPS);
         let mut reports = interval_at(Instant::now() + every, every);
         reports.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let own = self.own();

@@ -287,10 +287,10 @@ impl Streams {
     }
 
     /// The answer to a progress request. Returns `Some` only if the client has sent such a
-    /// request and has already received all events.
+    /// request, has a watch, and has already received all events.
     fn progress(&mut self, stream: u64) -> Option<Vec<Answer>> {
         let client = self.all.get_mut(&stream)?;
-        let is_asked = mem::take(&mut client.is_asked);
+        let is_asked = mem::take(&mut client.is_asked) && !client.watches.is_empty();
         let mut watches = client.watches.values();
         let knows_all = is_asked && watches.all(|watch| self.watches.is_current(watch.id));
         knows_all.then(|| vec![Answer::progress(None, self.revision())])
@@ -527,6 +527,8 @@ mod tests {
     #[test]
     fn a_client_hears_that_it_knows_everything_after_the_last_event() {
         let mut node = Node::new();
+        node.ask(PROGRESS);
+        assert_eq!(node.heard(), [], "it has no watch");
         node.watch(key("a"));
         node.put("a");
         node.put("b");

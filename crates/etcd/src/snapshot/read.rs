@@ -1,0 +1,160 @@
+//! Read: the entries and leases in a snapshot of etcd 3.4 or 3.5, or in its file `member/snap/db`.
+//!
+//! The bucket `key` has all versions in the order of their revisions. Only the last version of each
+//! key is kept, because a restore compacts the past anyway.
+
+use std::collections::BTreeMap;
+use std::io::{Read, Seek, SeekFrom};
+
+use dui_kv::{ADOPTED_REVISION_MAX, AdoptedLease, Entry, Store};
+use prost::Message;
+use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
+
+use super::pages::BadSnapshot::{self, Damaged};
+use super::pages::{Database, META_BYTES, is_snapshot};
+
+/// The pages fill a multiple of this many bytes. What follows them is the hash.
+const SECTOR_BYTES: u64 = 512;
+/// The buckets that matter.
+const BUCKETS: [&[u8]; 4] = [b"auth", b"key", b"lease", b"meta"];
+
+/// A file that `etcdctl snapshot save` has written.
+#[derive(Debug)]
+pub struct SnapshotFile<F>(pub F);
+
+/// What a snapshot holds.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct SnapshotContent {
+    /// The newest version of each key, and the leases.
+    pub store: Store,
+    /// Whether the file ends with a hash. A copy of `member/snap/db` has none.
+    pub has_hash: bool,
+    /// Whether etcd has demanded logins. Its users and roles are not read.
+    pub has_auth: bool,
+}
+
+#[derive(Default)]
+struct Found {
+    entries: BTreeMap<Vec<u8>, Entry>,
+    leases: Vec<AdoptedLease>,
+    revision: i64,
+    /// The key of the latest version in the bucket `key`.
+    last: Vec<u8>,
+    has_auth: bool,
+}
+
+impl<F: Read + Seek> SnapshotFile<F> {
+    /// Reads the file. `progress` gets the fraction that is done, from 0 to 1.
+    ///
+    /// # Errors
+    /// [`BadSnapshot`]. A foreign file is refused from its first bytes.
+    pub fn read(self, mut progress: impl FnMut(f64)) -> Result<SnapshotContent, BadSnapshot> {
+        let Self(mut file) = self;
+        let mut beginning = Vec::new();
+        file.rewind()?;
+        (file.by_ref().take(META_BYTES as u64)).read_to_end(&mut beginning)?;
+        if !is_snapshot(&beginning) {
+            return Err(BadSnapshot::Foreign);
+        }
+        let length = file.seek(SeekFrom::End(0))?;
+        let hash_bytes = length % SECTOR_BYTES;
+        let mut database = Database::open(&mut file, length - hash_bytes)?;
+        let (mut found, mut buckets) = (Found::default(), BTreeMap::new());
+        database.buckets(&mut |name, value, is_bucket| {
+            if is_bucket && BUCKETS.contains(&name) {
+                buckets.insert(name.to_vec(), value.to_vec());
+            }
+            Ok(())
+        })?;
+        if !buckets.contains_key(&b"key"[..]) {
+            // Other programs use bbolt too.
+            return Err(BadSnapshot::Foreign);
+        }
+        let (all, mut done) = (database.length() as f64, 0);
+        for (name, bucket) in buckets {
+            database.items(&bucket, &mut |key, value, _| {
+                done += key.len() + value.len();
+                progress(done as f64 / all / 2.0);
+                found.add(&name, key, value)
+            })?;
+        }
+        match hash_bytes as usize {
+            0 => {}
+            SHA256_OUTPUT_LEN => check_hash(&mut file, length - hash_bytes, progress)?,
+            _ => return Err(Damaged("it ends in the middle of a page")),
+        }
+        let store = Store::of(found.revision, found.entries, &found.leases);
+        Ok(SnapshotContent {
+            store: store.map_err(|_| Damaged("an entry or a lease has impossible numbers"))?,
+            has_hash: hash_bytes > 0,
+            has_auth: found.has_auth,
+        })
+    }
+}
+
+impl Found {
+    fn add(&mut self, bucket: &[u8], key: &[u8], value: &[u8]) -> Result<(), BadSnapshot> {
+        match (bucket, key) {
+            (b"key", _) => self.add_version(key, value)?,
+            (b"lease", _) => {
+                let lease = AdoptedLease::decode(value);
+                self.leases
+                    .push(lease.map_err(|_| Damaged("a lease is not readable"))?);
+            }
+            // A compaction can remove the deletion that had the newest revision.
+            (b"meta", b"finishedCompactRev" | b"scheduledCompactRev") => {
+                self.revision = self.revision.max(revision_in(value)?);
+            }
+            (b"auth", b"authEnabled") => self.has_auth = value == [1],
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// `place` is the revision, `_`, the number within the revision, and `t` for a deletion.
+    fn add_version(&mut self, place: &[u8], value: &[u8]) -> Result<(), BadSnapshot> {
+        if *place <= *self.last {
+            return Err(Damaged("its revisions are out of order"));
+        }
+        place.clone_into(&mut self.last);
+        self.revision = self.revision.max(revision_in(place)?);
+        let mut entry = Entry::decode(value).map_err(|_| Damaged("an entry is not readable"))?;
+        let key = std::mem::take(&mut entry.key);
+        match place.get(17..) {
+            Some(b"t") => self.entries.remove(&key),
+            _ => self.entries.insert(key, entry),
+        };
+        Ok(())
+    }
+}
+
+fn revision_in(place: &[u8]) -> Result<i64, BadSnapshot> {
+    let revision = place.first_chunk().map(|it| i64::from_be_bytes(*it));
+    let revision = revision.filter(|it| (0..=ADOPTED_REVISION_MAX).contains(it));
+    revision.ok_or(Damaged("a revision is not readable"))
+}
+
+/// Compares the first `length` bytes of the file with the hash behind them.
+fn check_hash(
+    file: &mut (impl Read + Seek),
+    length: u64,
+    mut progress: impl FnMut(f64),
+) -> Result<(), BadSnapshot> {
+    let (mut hash, mut buffer, mut done) = (Context::new(&SHA256), vec![0; 256 << 10], 0);
+    file.rewind()?;
+    while done < length {
+        let bytes = (length - done).min(buffer.len() as u64);
+        let piece = &mut buffer[..bytes as usize];
+        file.read_exact(piece)?;
+        hash.update(piece);
+        done += bytes;
+        progress(0.5 + done as f64 / length as f64 / 2.0);
+    }
+    let mut stated = [0; SHA256_OUTPUT_LEN];
+    file.read_exact(&mut stated)?;
+    match hash.finish().as_ref() == stated {
+        true => Ok(()),
+        false => Err(Damaged("its hash is wrong")),
+    }
+}
