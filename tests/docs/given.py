@@ -33,6 +33,8 @@ ETCD = [
     ("ann", "dui leader"),
 ]
 
+ETCD_ALONE = [ETCD[0], ETCD[2]]
+
 # A cluster of three voters, of which only ann is left.
 LOST_MANAGERS = [
     *KEY,
@@ -61,4 +63,5 @@ AUTHORITY = [
     ("ann", f"{NODE} --token-file all.tokens --tls-cert node.pem --tls-key node.key --client-ca ca.pem"),
 ]
 
-GIVEN = {"key": KEY, "clusters": CLUSTERS, "etcd": ETCD, "lost-managers": LOST_MANAGERS, "authority": AUTHORITY}
+GIVEN = {"key": KEY, "clusters": CLUSTERS, "etcd": ETCD, "etcd-alone": ETCD_ALONE, "lost-managers": LOST_MANAGERS,
+         "authority": AUTHORITY}

@@ -41,7 +41,10 @@ const CRATES: &[(&str, &[&str])] = &[
     ),
     ("dui-etcd", &["dui-node", "dui-kv"]),
     ("dui-api", &["dui-etcd", "dui-node", "dui-client", "dui-kv"]),
-    ("dui-cli", &["dui-api", "dui-node", "dui-client", "dui-sim"]),
+    (
+        "dui-cli",
+        &["dui-api", "dui-etcd", "dui-node", "dui-client", "dui-sim"],
+    ),
     ("xtask", &[]),
 ];
 

@@ -207,7 +207,7 @@ pub(crate) enum Command {
     Recover(RecoverArgs),
     /// Saves the replicated state of the managers to a file.
     Backup(BackupArgs),
-    /// Creates a cluster from a backup.
+    /// Creates a cluster from a backup, or from a snapshot of etcd.
     ///
     /// Run this command on a manager that does not belong to a cluster yet.
     Restore(RestoreArgs),
@@ -532,14 +532,21 @@ pub(crate) struct BackupArgs {
     /// File for the backup. "-" writes to stdout. An existing file is replaced only after the new
     /// backup is complete.
     pub(crate) file: PathBuf,
+    /// Saves nothing, but checks that FILE is a whole backup or snapshot of etcd. Needs no node.
+    #[arg(long)]
+    pub(crate) verify: bool,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArgs {
     #[command(flatten)]
     pub(crate) ask: Ask,
-    /// File with the output of `dui backup`. "-" reads it from stdin.
+    /// File of `dui backup` or `etcdctl snapshot save`. "-" reads it from stdin.
     pub(crate) file: PathBuf,
+    /// The revisions of the new cluster begin above this one. Pass it if clients have seen higher
+    /// revisions than a restore gives, such as those with 16 digits.
+    #[arg(long, value_name = "REVISION")]
+    pub(crate) min_revision: Option<u64>,
     /// Prints JSON, in the form of the HTTP API.
     #[arg(long)]
     pub(crate) json: bool,

@@ -13,6 +13,7 @@ mod access;
 mod allocator;
 mod args;
 mod ask;
+mod backup;
 mod bar;
 mod bench;
 mod completion;
@@ -139,8 +140,8 @@ async fn dispatch(command: Command) -> Result<u8, Failure> {
         Command::Leave(args) => ask::leave(args).await,
         Command::Forget(args) => ask::forget(args).await,
         Command::Recover(args) => ask::recover(args).await,
-        Command::Backup(args) => ask::backup(args).await,
-        Command::Restore(args) => ask::restore(args).await,
+        Command::Backup(args) => backup::backup(args).await,
+        Command::Restore(args) => backup::restore(args).await,
         Command::Health(args) => ask::health(args).await,
         Command::Sim(args) => sim::sim(&args),
         Command::Bench(args) => Box::pin(bench::bench(args)).await,

@@ -17,6 +17,7 @@ use std::time::Duration;
 use clap::CommandFactory;
 use dui_api::{Tls, Tokens};
 use dui_node::core::Keyring;
+use dui_node::kv::Limits;
 use dui_node::{
     Descriptors, FILES_REMEDY, Handle, HostIp, LeaveOutcome, Location, Node, Options, Port,
     Provider,
@@ -28,6 +29,7 @@ use tokio::task::JoinSet;
 
 use crate::allocator::give_memory_back;
 use crate::args::{Cli, RunArgs};
+use crate::backup::Schedule;
 use crate::failure::{CONFIG, FAILED, Failure};
 use crate::listeners::{self, Listeners, Mover};
 use crate::log::{ALWAYS, Log, name_node};
@@ -116,6 +118,9 @@ async fn open(args: &Arc<RunArgs>) -> Result<Option<(Opened, Settings, Log)>, Fa
     }
     for (variable, remedy) in loaded.unknown {
         tracing::warn!(target: "dui", event = "unknown_variable", variable, remedy);
+    }
+    for reason in loaded.tildes {
+        tracing::warn!(target: "dui", event = "tilde_is_a_directory", reason);
     }
     tell_open(&settings, &keys);
     match Opened::open(&settings, keys).await {
@@ -300,6 +305,9 @@ impl Running {
             tls,
         } = opened;
         let handle = node.handle();
+        let (bytes, operations) = (settings.max_request_bytes.value, settings.max_txn_ops.value);
+        handle.set_request_limits(Limits::new(bytes.0, operations.0));
+        handle.set_watch_progress_interval(settings.watch_progress_interval.value.0);
 
         let api = dui_api::Settings {
             open: settings.api_insecure.value,
@@ -314,6 +322,12 @@ impl Running {
         let watchers_max = watchers_max(Descriptors::of_process().clients);
         let app = dui_api::App::with_watchers(handle.clone(), api, watchers_max);
         app.set_build(version());
+        if let Some(url) = settings.advertise_client_url.value.clone() {
+            app.advertise_client_url(url.0);
+        }
+        if let Some(schedule) = Schedule::of(settings) {
+            tokio::spawn(schedule.run(handle.clone(), app.clone()));
+        }
         tokio::spawn(dui_api::tell_status(app.clone()));
         tokio::spawn(app.clone().serve_tunnels());
         if let Some((file, tokens)) = tokens {

@@ -1,6 +1,7 @@
 //! Migrate: the arguments of `dui migrate`.
 
 use std::ffi::OsString;
+use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueHint};
 
@@ -19,11 +20,11 @@ pub(crate) enum MigrateCommand {
     /// Your programs can continue to write while the command copies all keys. After that, the
     /// command copies each new change, and prints a message. When you see this message, stop your
     /// programs. Then stop this command with Ctrl-C or SIGTERM. The command copies the last changes
-    /// in less than a second, and reports that your programs can use the destination. At the end,
+    /// and the leases, and reports that your programs can use the destination. At the end,
     /// the command compares the source with the destination.
     ///
-    /// If the command is interrupted, run it again to resume the migration. Keys with a lease are
-    /// not copied, because the programs that own these keys will write them again.
+    /// Keys keep their revisions, and leases their ids and remaining time. This needs the role
+    /// admin. If the command is interrupted, run it again to resume the migration.
     Etcd(EtcdArgs),
 }
 
@@ -35,7 +36,8 @@ pub(crate) struct EtcdArgs {
     /// the addresses of several members by commas.
     #[arg(value_name = "URL", required = true, value_delimiter = ',')]
     pub(crate) url: Vec<String>,
-    /// Reverses the direction: moves the consistent entries from dui to etcd.
+    /// Reverses the direction: moves the consistent entries from dui to etcd. They get new
+    /// revisions there.
     #[arg(long)]
     pub(crate) back: bool,
     /// Moves only keys that begin with this text.
@@ -59,6 +61,17 @@ pub(crate) struct EtcdArgs {
     /// PEM file with the key of --etcd-cert.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "etcd_cert")]
     pub(crate) etcd_key: Option<OsString>,
+    /// User with which to log in to etcd. It must be allowed to read all keys.
+    #[arg(
+        long,
+        value_name = "NAME[:PASSWORD]",
+        env = "DUI_ETCD_USER",
+        hide_env_values = true
+    )]
+    pub(crate) etcd_user: Option<String>,
+    /// File with the password of --etcd-user.
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "etcd_user")]
+    pub(crate) etcd_password_file: Option<PathBuf>,
     /// Prints one JSON object per line.
     #[arg(long)]
     pub(crate) json: bool,

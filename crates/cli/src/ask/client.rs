@@ -128,7 +128,7 @@ pub(super) async fn client_of_any(ask: &Ask) -> Result<Client, Failure> {
 
 /// Creates a client for exactly one node. It is for commands that change that particular node, such
 /// as `dui leave`.
-pub(super) fn client_of_one(ask: &Ask) -> Result<Client, Failure> {
+pub(crate) fn client_of_one(ask: &Ask) -> Result<Client, Failure> {
     let Target {
         mut addresses,
         at,

@@ -34,7 +34,7 @@ mod watch;
 mod why;
 
 pub(crate) use acts::{forget, health, leave};
-pub(crate) use client::{client, client_at, given};
+pub(crate) use client::{client, client_at, client_of_one, given};
 pub(crate) use consistent::compact;
 pub(crate) use entries::{delete, get, list, put, write_options};
 pub(crate) use events::{event, events};
@@ -47,7 +47,7 @@ pub(crate) use locks::{elections, locks};
 pub(crate) use managers::managers;
 pub(crate) use members::{Marks, members, table};
 pub(crate) use query::query;
-pub(crate) use recover::{backup, recover, restore};
+pub(crate) use recover::recover;
 pub(crate) use status::status;
 pub(crate) use txn::txn;
 pub(crate) use views::views;

@@ -1,18 +1,13 @@
-//! Recover: `dui recover`, `backup` and `restore`. With these commands, an operator
-//! repairs a cluster, or copies the replicated state of the managers.
+//! Recover: `dui recover`, with which an operator repairs a cluster.
 
 use std::io::{self, BufRead, IsTerminal, Write};
-use std::path::Path;
 
-use dui_client::{Client, Recovered, Refounded, SharedChoice};
-use dui_node::consensus::backup::Loading;
+use dui_client::{Recovered, Refounded, SharedChoice};
 
-use super::client::{client, client_of_one, open_input};
-use crate::args::{BackupArgs, RecoverArgs, RestoreArgs};
+use super::client::client_of_one;
+use crate::args::RecoverArgs;
 use crate::failure::Failure;
-use crate::save::Draft;
 use crate::screen::Screen;
-use crate::signals::{Children, Signals};
 use crate::text::Text;
 
 const QUORUM: &str = "\
@@ -108,74 +103,4 @@ fn ask(what: &str, yes: bool) -> Result<(), Failure> {
         "y" | "yes" => Ok(()),
         _ => Err(Failure::failed("nothing was changed")),
     }
-}
-
-/// Saves the replicated state of the managers.
-pub(crate) async fn backup(args: BackupArgs) -> Result<(), Failure> {
-    let screen = Screen::stdout();
-    let to_stdout = args.file.as_os_str() == "-";
-    if to_stdout && screen.is_a_terminal() {
-        let why = "a backup is binary, not text: pipe it, or name a file instead of \"-\"";
-        return Err(Failure::usage(why));
-    }
-    let client = client(&args.ask)?;
-    if to_stdout {
-        let mut pieces = client.backup_in_pieces().await?;
-        while let Some(piece) = pieces.next().await? {
-            screen.write(&piece)?;
-        }
-        return Ok(());
-    }
-    // Handle signals, so that an interrupted backup removes its incomplete file.
-    let mut signals = Signals::install(Children::Own)?;
-    let text = tokio::select! {
-        text = save(&client, &args.file) => text?,
-        () = signals.leave() => {
-            let file = args.file.display();
-            return Err(Failure::failed(format!("stopped: {file} was not changed")));
-        }
-    };
-    Ok(screen.print(&text)?)
-}
-
-/// Saves a backup to this file. Returns a message that describes what the backup
-/// contains, and what it does not contain.
-async fn save(client: &Client, path: &Path) -> Result<Text, Failure> {
-    let file = path.display();
-    let failed = |error: io::Error| {
-        Failure::failed(format!("cannot write {file}: {error}; nothing was changed"))
-    };
-    let mut pieces = client.backup_in_pieces().await?;
-    let mut draft = Draft::new(path).map_err(failed)?;
-    let (mut beginning, mut title, mut bytes) = (Loading::default(), None, 0);
-    while let Some(piece) = pieces.next().await? {
-        draft.write(&piece).map_err(failed)?;
-        bytes += piece.len();
-        // Try to read the title (the cluster name and the revision) from the beginning of the
-        // backup. A node with a newer version of dui might send an unknown format. In that case,
-        // `title` stays `None`.
-        if title.is_none() {
-            beginning.read(&piece);
-            title = beginning.title();
-        }
-    }
-    draft.finish().map_err(failed)?;
-    let mut text = Text::line(format!("{bytes} bytes in {file}"));
-    if let Some((name, revision)) = title {
-        text.push(Text::line(format!(
-            "the backup has the replicated state of cluster {name} up to revision {revision}: the \
-             consistent entries, the views of the members, and which managers were demoted"
-        )));
-    }
-    text.push(Text::line(
-        "it has no shared entries (\"dui export\" saves them), keys, tokens or settings",
-    ));
-    Ok(text)
-}
-
-/// Creates a cluster from a backup.
-pub(crate) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
-    let file = open_input(&args.file)?;
-    let refounded = client_of_one(&args.ask)?.restore_from(file).await?;
-    Screen::stdout().answer(args.json, &refounded, || created(&refounded))
 }

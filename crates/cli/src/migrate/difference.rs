@@ -9,7 +9,8 @@ use std::collections::VecDeque;
 
 use dui_client::Error;
 
-use super::side::{Entry, Side};
+use super::side::{Side, TOO_LARGE};
+use super::wire::Entry;
 
 /// How many entries the first request reads. The number is small, because the size of
 /// the entries is not known yet. Later requests read up to `MOST` entries.
@@ -22,14 +23,14 @@ const MOST: usize = 10_000;
 /// But the target should be large, because each request is expensive. For each request, etcd 3.4
 /// scans all remaining keys of the range, and blocks writes meanwhile.
 const PAGE_BYTES: usize = 3 << 20;
-/// The gRPC code `RESOURCE_EXHAUSTED`: the answer would be too large.
-const TOO_LARGE: i32 = 8;
 
 /// Reads the entries of the source or of the destination, sorted by key.
 struct Entries<'a> {
     side: &'a Side,
     /// The revision at which the entries are read. 0 means the newest one.
     revision: i64,
+    /// Whether entries with a lease are left out.
+    skips_leased: bool,
     page: VecDeque<Entry>,
     next: Option<Vec<u8>>,
     limit: usize,
@@ -44,15 +45,32 @@ pub(super) struct Difference<'a> {
     hasher: blake3::Hasher,
 }
 
-/// A key that must change at the destination, and its new value. `None` means that the key must be
-/// deleted.
-pub(super) type Change = (Vec<u8>, Option<String>);
+/// A key in which the two sides differ.
+pub(super) enum Change {
+    /// Only the source has this entry.
+    Missing(Entry),
+    /// The destination has another version of this entry.
+    Other(Entry),
+    /// Only the destination has this entry.
+    Extra(Entry),
+}
+
+impl Change {
+    /// What the destination must write.
+    pub(super) fn remedy(self) -> Entry {
+        match self {
+            Self::Missing(entry) | Self::Other(entry) => entry,
+            Self::Extra(entry) => Entry::deletion(entry.key),
+        }
+    }
+}
 
 impl<'a> Entries<'a> {
     fn new(side: &'a Side, revision: i64) -> Self {
         Self {
             side,
             revision,
+            skips_leased: false,
             page: VecDeque::new(),
             next: Some(side.begin()),
             limit: FIRST,
@@ -69,6 +87,7 @@ impl<'a> Entries<'a> {
                     self.limit = (PAGE_BYTES / page.bytes).clamp(1, MOST.min(2 * self.limit));
                     self.next = page.next;
                     self.page = page.entries.into();
+                    self.page.retain(|it| it.lease == 0 || !self.skips_leased);
                 }
                 Err(Error::Etcd {
                     code: TOO_LARGE, ..
@@ -80,9 +99,10 @@ impl<'a> Entries<'a> {
     }
 }
 
-/// Whether the store `side` has any entries.
+/// Whether the store `side` has any entries without a lease.
 pub(super) async fn has_entries(side: &Side) -> Result<bool, Error> {
     let mut entries = Entries::new(side, 0);
+    entries.skips_leased = true;
     Ok(entries.peek().await?.is_some())
 }
 
@@ -98,22 +118,31 @@ impl<'a> Difference<'a> {
         }
     }
 
+    /// Leaves out the entries of the source that have a lease.
+    pub(super) fn without_leased(mut self) -> Self {
+        self.from.skips_leased = true;
+        self
+    }
+
     /// The next change that the destination needs. Returns `None` if no more changes are needed.
     pub(super) async fn next(&mut self) -> Result<Option<Change>, Error> {
+        let adopts = self.to.side.adopts;
         loop {
             let there = self.to.peek().await?;
             let Some(entry) = self.from.peek().await? else {
-                let extra = self.to.page.pop_front();
-                return Ok(extra.map(|extra| (extra.key, None)));
+                return Ok(self.to.page.pop_front().map(Change::Extra));
             };
             if let Some(there) = there
                 && there.key < entry.key
             {
-                let extra = self.to.page.pop_front();
-                return Ok(extra.map(|extra| (extra.key, None)));
+                return Ok(self.to.page.pop_front().map(Change::Extra));
             }
             let is_there = there.is_some_and(|there| there.key == entry.key);
-            let is_equal = is_there && there == Some(entry);
+            let is_equal = is_there
+                && there.is_some_and(|there| match adopts {
+                    true => there == entry,
+                    false => (&there.value, there.lease) == (&entry.value, entry.lease),
+                });
             self.count += 1;
             add(&mut self.hasher, entry);
             if is_there {
@@ -121,7 +150,11 @@ impl<'a> Difference<'a> {
             }
             let entry = self.from.page.pop_front();
             if !is_equal {
-                return Ok(entry.map(|entry| (entry.key, Some(entry.value))));
+                return Ok(entry.map(if is_there {
+                    Change::Other
+                } else {
+                    Change::Missing
+                }));
             }
         }
     }

@@ -2,8 +2,8 @@
 //! to write during most of the migration.
 //!
 //! ```text
-//!   copy ─▶ follow the changes ─▶ the programs pause ─▶ the rest ─▶ they go on at the other side
-//!                                                                └▶ compare both
+//!   copy ─▶ follow the changes ─▶ the programs pause ─▶ the rest, leases ─▶ they go on at the other side
+//!                                                                        └▶ compare both
 //! ```
 //!
 //! The source and the destination are the two *sides* of a migration. Each transaction at the
@@ -12,7 +12,12 @@
 
 mod batch;
 mod difference;
+mod gateway;
+mod leases;
 mod side;
+mod start;
+mod watch;
+mod wire;
 
 use std::io;
 use std::time::Duration;
@@ -22,10 +27,11 @@ use serde::Serialize;
 use tokio::time::{sleep, timeout};
 
 use self::batch::Batch;
-use self::difference::{Difference, has_entries};
-use self::side::{Changed, Note, PAUSE, Side, Told};
+use self::difference::Difference;
+use self::gateway::PAUSE;
+use self::side::{Note, Side};
+use self::watch::{Changed, Told};
 use crate::args::EtcdArgs;
-use crate::ask::{client, client_at};
 use crate::bar::Bar;
 use crate::failure::Failure;
 use crate::screen::Screen;
@@ -67,7 +73,12 @@ enum Report {
     /// From now on, each new change is copied.
     Follows { revision: i64 },
     /// All changes are copied, so the client programs can switch to the destination.
-    Moved { revision: i64, to_revision: i64 },
+    Moved {
+        revision: i64,
+        to_revision: i64,
+        leases: u64,
+        leased_keys: u64,
+    },
     /// The final comparison found the same entries on both sides.
     Equal { keys: u64, hash: String },
 }
@@ -107,57 +118,8 @@ pub(crate) async fn etcd(args: EtcdArgs) -> Result<(), Failure> {
 
 impl Migration {
     async fn begin(args: &EtcdArgs) -> Result<Self, Failure> {
-        let theirs = client_at(&args.url, &args.files(), None)?;
-        let theirs = Side::new(theirs, &args.prefix, "etcd");
-        let ours = Side::new(client(&args.ask)?, &args.prefix, "dui");
-        if let Err(Error::Unreachable { address, why }) = theirs.header().await {
-            return Err(Failure::no_answer(format!(
-                "etcd does not answer at {address} ({why}): pass one of its client URLs"
-            )));
-        }
-        let (from, to) = match args.back {
-            true => (ours, theirs),
-            false => (theirs, ours),
-        };
-        let cluster = from.header().await?.cluster_id;
-        if to.header().await?.cluster_id == cluster {
-            // Source and destination are the same cluster. Refuse this. The migration records its
-            // progress in an entry at the destination. Each write of that entry would be a new
-            // change to copy, so the migration would loop forever.
-            return Err(Failure::usage(
-                "both addresses lead to the same cluster: pass the address of etcd as URL, and the \
-                 address of a dui node with --addr",
-            ));
-        }
-        let noted = to.note().await?;
-        let is_new = noted.is_none() && !has_entries(&to).await?;
-        let revision = match noted {
-            _ if args.replace || is_new => 0,
-            Some(note) if note.from == cluster => note.revision,
-            Some(_) => {
-                return Err(Failure::failed(format!(
-                    "{} has entries from an unfinished migration of another cluster: pass \
-                     --replace to replace them",
-                    to.name
-                )));
-            }
-            None => {
-                return Err(Failure::failed(format!(
-                    "{} has entries already: pass --replace to replace them, or a --prefix that \
-                     matches none of them",
-                    to.name
-                )));
-            }
-        };
-        let note = Note {
-            from: cluster,
-            revision,
-        };
-        // Write the progress marker before any entries. If an earlier migration is still running,
-        // its writes then fail. The marker also identifies the source cluster. If this migration is
-        // interrupted, the next run uses the marker to check that it has the same source.
-        let mut noted = None;
-        to.write(&Batch::default(), Some(&note), &mut noted).await?;
+        let (from, mut to) = start::sides(args).await?;
+        let (note, noted) = start::claim(&from, &mut to, args).await?;
         Ok(Self {
             from,
             to,
@@ -186,14 +148,16 @@ impl Migration {
     async fn copy_at(&mut self, revision: i64) -> Result<Report, Error> {
         let all = self.from.count(revision).await?.max(1);
         let (to, noted) = (&self.to, &mut self.noted);
-        let mut difference = Difference::new((&self.from, revision), (&self.to, 0));
+        let mut difference =
+            Difference::new((&self.from, revision), (&self.to, 0)).without_leased();
         let (mut batch, mut bar, mut changed) = (Batch::default(), Bar::new(), 0);
-        while let Some((key, value)) = difference.next().await? {
-            if !batch.has_room([(&key[..], value.as_deref())].into_iter()) {
+        while let Some(change) = difference.next().await? {
+            let entry = change.remedy();
+            if !batch.has_room([&entry]) {
                 to.write(&batch, Some(&self.note), noted).await?;
                 batch = Batch::default();
             }
-            batch.add(key, value);
+            batch.add(entry);
             changed += 1;
             let count = difference.count;
             bar.show(
@@ -311,19 +275,22 @@ impl Migration {
         // Work on a copy of the progress marker. This future may be cancelled before the entries
         // are written. In that case, `self.note` must remain unchanged.
         let mut note = self.note.clone();
-        for Step { revision, changes } in steps {
-            let new = changes.iter();
-            let new = new.map(|change| (&change.key[..], change.value.as_deref()));
-            if !batch.has_room(new) {
+        for Step {
+            revision,
+            mut changes,
+        } in steps
+        {
+            changes.retain(|change| self.from.covers(&change.entry.key));
+            if !batch.has_room(changes.iter().map(|change| &change.entry)) {
                 self.flush(&mut batch, &note).await?;
             }
-            for Changed { key, value, .. } in changes {
+            for Changed { entry, .. } in changes {
                 // If many keys were deleted together, the changes of one revision
                 // might not fit into one transaction.
-                if !batch.has_room([(&key[..], value.as_deref())].into_iter()) {
+                if !batch.has_room([&entry]) {
                     self.flush(&mut batch, &note).await?;
                 }
-                batch.add(key, value);
+                batch.add(entry);
             }
             note.revision = revision;
         }
@@ -337,24 +304,31 @@ impl Migration {
         Ok(())
     }
 
-    /// Finishes the migration after all changes are copied: removes the progress marker, and then
-    /// compares the source with the destination.
+    /// Finishes the migration after all changes are copied: copies the leases, removes the
+    /// progress marker, and then compares the source with the destination.
     async fn end(&mut self) -> Result<(), Failure> {
-        let nothing = Batch::default();
-        self.to.write(&nothing, None, &mut self.noted).await?;
+        let (to, note, noted) = (&self.to, &self.note, &mut self.noted);
+        let write = async |batch| to.write(&batch, Some(note), noted).await;
+        let copied = leases::copy(&self.from, write).await?;
+        // No watch has reported the adopted entries. So all revisions until now are compacted, and
+        // whoever watches the destination lists its keys again.
         let revision = self.note.revision;
+        let last = Batch::above(revision.max(self.to.header().await?.revision));
+        self.to.write(&last, None, &mut self.noted).await?;
         let to_revision = self.to.header().await?.revision;
         self.report(&Report::Moved {
             revision,
             to_revision,
+            leases: copied.leases,
+            leased_keys: copied.keys,
         })?;
         // Read the source at its newest revision. If a program wrote to the source after the last
         // copied change, the comparison then finds that write.
         let now = self.from.header().await?.revision;
         let mut difference = Difference::new((&self.from, now), (&self.to, to_revision));
         let mut differ = 0_u64;
-        while difference.next().await?.is_some() {
-            differ += 1;
+        while let Some(change) = difference.next().await? {
+            differ += u64::from(!copied.explains(&change, (&self.from, &self.to)).await?);
         }
         if differ > 0 {
             return Err(Failure::failed(format!(
@@ -383,8 +357,21 @@ impl Migration {
             Report::Follows { .. } => Text::line(format!(
                 "follows  stop the programs that write to {from}, then stop this command (^C)"
             )),
-            Report::Moved { .. } => {
-                Text::line(format!("moved    programs can use {to} from now on"))
+            Report::Moved {
+                leases,
+                leased_keys,
+                ..
+            } => {
+                let mut text = Text::default();
+                if *leases > 0 {
+                    text.push(Text::line(format!(
+                        "leases   {leases} with {leased_keys} keys"
+                    )));
+                }
+                text.push(Text::line(format!(
+                    "moved    programs can use {to} from now on"
+                )));
+                text
             }
             Report::Equal { keys, hash } => {
                 Text::line(format!("equal    {keys} keys, with the hash {hash}"))
@@ -443,6 +430,7 @@ mod tests {
 
     use dui_client::Client;
 
+    use super::gateway::Gateway;
     use super::*;
 
     const STORED: &str = r#"{"header":{"revision":"9"},"succeeded":true}"#;
@@ -470,13 +458,14 @@ mod tests {
                 let _ = stream.write_all((head + answer + "\n").as_bytes());
             }
         });
-        let side = |name| Side::new(client.clone(), "", name);
+        let side = |name| Side::new(Gateway::new(client.clone(), None), "", name);
         Migration {
             from: side("etcd"),
             to: side("dui"),
             note: Note {
                 from: String::new(),
                 revision: 1,
+                adopted: false,
             },
             noted: None,
             as_json: false,

@@ -1,46 +1,35 @@
 //! Side: the source or the destination of a migration. A side is either etcd or a dui cluster. Both
 //! serve the same HTTP API, etcd's JSON gateway.
 
-use std::time::Duration;
-
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use dui_client::{Client, Error, Messages};
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::json;
-use tokio::time::{Instant, sleep};
+use dui_client::Error;
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use super::batch::Batch;
+use super::gateway::Gateway;
+use super::watch::Watch;
+use super::wire::{Entry, Header, Lease, Leases, Ranged, Transacted, decoded, encoded};
 
 /// The prefix of the keys that store the progress markers (notes) of migrations. These keys are
 /// never copied.
 const NOTES: &str = "dui/migration/";
 /// The gRPC code `FAILED_PRECONDITION`.
 const REFUSED: i32 = 9;
-/// The retry delay after a transient error.
-pub(super) const PAUSE: Duration = Duration::from_millis(500);
-/// The maximum total time for retrying a request. It is long enough for the store to elect a new
-/// leader.
-const REPEAT_MAX: Duration = Duration::from_secs(10);
+/// The gRPC code `RESOURCE_EXHAUSTED`: the answer would be too large.
+pub(super) const TOO_LARGE: i32 = 8;
 
 /// One of the two stores of a migration. Keys that do not begin with `prefix` are ignored.
-#[derive(Clone, Debug)]
 pub(super) struct Side {
-    client: Client,
+    gateway: Gateway,
     prefix: String,
     /// The name of this store in messages to the user: `etcd` or `dui`.
     pub(super) name: &'static str,
+    /// Whether entries keep their revisions when they are written here. Only dui can do that.
+    pub(super) adopts: bool,
     /// A random id for this process. Each progress marker that this process writes contains this
     /// id.
     by: u64,
-}
-
-/// An entry without a lease. Its value is still encoded as base64.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Entry {
-    pub(super) key: Vec<u8>,
-    pub(super) value: String,
 }
 
 /// The progress marker of a migration. It says where the entries come from, and which
@@ -52,6 +41,9 @@ pub(super) struct Note {
     /// A revision of the source. All changes up to this revision are copied. The value is 0 until
     /// the first full copy is complete.
     pub(super) revision: i64,
+    /// Whether the entries have kept their revisions.
+    #[serde(default)]
+    pub(super) adopted: bool,
 }
 
 /// A progress marker (`Note`) in its stored form, with the id of its writer.
@@ -64,53 +56,6 @@ struct Signed {
     note: Note,
 }
 
-/// The id of a cluster, and its revision.
-#[derive(Clone, Debug, Default, Deserialize)]
-pub(super) struct Header {
-    #[serde(default)]
-    pub(super) cluster_id: String,
-    #[serde(default, deserialize_with = "number")]
-    pub(super) revision: i64,
-}
-
-#[derive(Deserialize)]
-struct Answered {
-    #[serde(default)]
-    header: Header,
-    #[serde(default)]
-    kvs: Vec<Kv>,
-    #[serde(default)]
-    more: bool,
-    #[serde(default, deserialize_with = "number")]
-    count: i64,
-}
-
-#[derive(Deserialize)]
-struct Written {
-    header: Header,
-    #[serde(default)]
-    succeeded: bool,
-    #[serde(default)]
-    responses: Vec<Found>,
-}
-
-#[derive(Deserialize)]
-struct Found {
-    response_range: Option<Answered>,
-}
-
-#[derive(Clone, Debug, Deserialize)]
-struct Kv {
-    #[serde(deserialize_with = "bytes")]
-    key: Vec<u8>,
-    #[serde(default)]
-    value: String,
-    #[serde(default, deserialize_with = "number")]
-    lease: i64,
-    #[serde(default, deserialize_with = "number")]
-    mod_revision: i64,
-}
-
 /// Some entries, sorted by key.
 pub(super) struct Page {
     pub(super) entries: Vec<Entry>,
@@ -120,68 +65,25 @@ pub(super) struct Page {
     pub(super) bytes: usize,
 }
 
-/// A change of one key. `value` is `None` if the key was deleted. It is also `None` if the key now
-/// has a lease, because such keys are not migrated.
-pub(super) struct Changed {
-    pub(super) revision: i64,
-    pub(super) key: Vec<u8>,
-    pub(super) value: Option<String>,
-}
-
-/// An open watch, which reports all changes of a store.
-pub(super) struct Watch {
-    messages: Messages,
-    prefix: String,
-    /// The buffered changes of a revision that has arrived only partly. The next message may have
-    /// more changes of that revision.
-    incomplete: Vec<Event>,
-}
-
-/// The content of one message from a watch.
-pub(super) enum Told {
-    /// The changes of the migrated keys, and a revision. All changes up to that revision have
-    /// arrived. If this message completes no revision, the revision is 0.
-    Changes(Vec<Changed>, i64),
-    /// The watch cannot continue, because the store has compacted the next revisions.
-    Compacted,
-}
-
-#[derive(Deserialize)]
-struct Watched {
-    result: Option<Events>,
-}
-
-#[derive(Deserialize)]
-struct Events {
-    #[serde(default)]
-    canceled: bool,
-    /// The oldest revision that the store still has. This field is set only if the watch asked for
-    /// an older revision.
-    #[serde(default, deserialize_with = "number")]
-    compact_revision: i64,
-    /// Whether this message is incomplete. If so, the next message contains more of its changes.
-    #[serde(default)]
-    fragment: bool,
-    #[serde(default)]
-    events: Vec<Event>,
-}
-
-#[derive(Deserialize)]
-struct Event {
-    #[serde(default, rename = "type")]
-    kind: String,
-    kv: Kv,
-}
-
 impl Side {
-    pub(super) fn new(client: Client, prefix: &str, name: &'static str) -> Self {
-        let prefix = prefix.into();
+    pub(super) fn new(gateway: Gateway, prefix: &str, name: &'static str) -> Self {
         Self {
-            client,
-            prefix,
+            gateway,
+            prefix: prefix.into(),
             name,
+            adopts: false,
             by: getrandom::u64().unwrap_or_default(),
         }
+    }
+
+    /// Whether the migration moves this key.
+    pub(super) fn covers(&self, key: &[u8]) -> bool {
+        key.starts_with(self.prefix.as_bytes()) && !key.starts_with(NOTES.as_bytes())
+    }
+
+    /// Whether the migration moves all keys.
+    pub(super) fn is_whole(&self) -> bool {
+        self.prefix.is_empty()
     }
 
     /// Reads the id of the cluster, and its newest revision.
@@ -201,8 +103,7 @@ impl Side {
     }
 
     /// Reads a page of entries at `revision`, beginning with the key `from`. Revision 0 means the
-    /// newest revision. Entries with a lease are not migrated. The programs that own such entries
-    /// will write them again at the destination.
+    /// newest revision.
     pub(super) async fn page(
         &self,
         from: &[u8],
@@ -220,7 +121,11 @@ impl Side {
         Ok(Page {
             next,
             bytes: bytes.max().unwrap_or_default().max(1),
-            entries: answered.kvs.into_iter().filter_map(Kv::entry).collect(),
+            entries: answered
+                .kvs
+                .into_iter()
+                .filter(|it| self.covers(&it.key))
+                .collect(),
         })
     }
 
@@ -237,8 +142,39 @@ impl Side {
     pub(super) async fn note(&self) -> Result<Option<Note>, Error> {
         let request = json!({"key": encoded(self.note_key())});
         let there = self.range(&request).await?.kvs.into_iter().next();
-        let signed = there.and_then(|there| there.signed());
+        let signed = there.as_ref().and_then(signed);
         Ok(signed.map(|signed| signed.note))
+    }
+
+    /// The ids of all leases.
+    pub(super) async fn leases(&self) -> Result<Vec<i64>, Error> {
+        let all: Leases = self.gateway.ask("lease/leases", &json!({})).await?;
+        Ok(all.leases.iter().map(|lease| lease.id).collect())
+    }
+
+    /// The state of a lease, with the keys that the migration moves. `None` if it has ended.
+    pub(super) async fn lease(&self, id: i64) -> Result<Option<Lease>, Error> {
+        let request = json!({"ID": id.to_string(), "keys": true});
+        let mut lease: Lease = self.gateway.ask("lease/timetolive", &request).await?;
+        (lease.keys).retain(|key| decoded(key).is_some_and(|key| self.covers(&key)));
+        Ok((lease.left >= 0).then_some(lease))
+    }
+
+    /// Reads the entries of at most 128 keys, which are encoded as base64.
+    pub(super) async fn entries(&self, keys: &[&String]) -> Result<Vec<Entry>, Error> {
+        let ranges = keys
+            .iter()
+            .map(|key| json!({"request_range": {"key": key}}));
+        let request = json!({"success": ranges.collect::<Vec<_>>()});
+        match self.gateway.ask::<Transacted>("kv/txn", &request).await {
+            Err(Error::Etcd { code, .. }) if code == TOO_LARGE && keys.len() > 1 => {
+                let (first, second) = keys.split_at(keys.len() / 2);
+                let mut entries = Box::pin(self.entries(first)).await?;
+                entries.extend(Box::pin(self.entries(second)).await?);
+                Ok(entries)
+            }
+            read => Ok(read?.found().collect()),
+        }
     }
 
     /// Writes the changes in `batch` and the progress marker `note` in one transaction. If `note`
@@ -253,14 +189,14 @@ impl Side {
         note: Option<&Note>,
         noted: &mut Option<i64>,
     ) -> Result<(), Error> {
-        let (by, key) = (self.by, self.note_key());
-        let text = note.map(|note| {
-            let note = note.clone();
-            encoded(serde_json::to_vec(&Signed { by, note }).unwrap_or_default())
-        });
-        let mut operations: Vec<_> = batch.changes().map(operation).collect();
-        operations.push(operation((key.as_bytes(), text.as_deref())));
-        let key = encoded(key);
+        let (by, key) = (self.by, encoded(self.note_key()));
+        let noting = match note.cloned() {
+            Some(note) => {
+                let value = encoded(serde_json::to_vec(&Signed { by, note }).unwrap_or_default());
+                json!({"request_put": {"key": key, "value": value}})
+            }
+            None => json!({"request_delete_range": {"key": key}}),
+        };
         loop {
             let is_last = |revision: &i64| {
                 let revision = revision.to_string();
@@ -268,21 +204,24 @@ impl Side {
             };
             let txn = json!({
                 "compare": noted.iter().map(is_last).collect::<Vec<_>>(),
-                "success": operations,
+                "success": [noting],
                 "failure": [{"request_range": {"key": key}}],
             });
-            let written: Written = self.ask("kv/txn", &txn).await?;
+            let written = match self.adopts {
+                true => self.adopt(batch, txn).await?,
+                false => self.put(batch, txn).await?,
+            };
             if written.succeeded {
                 *noted = Some(written.header.revision);
                 return Ok(());
             }
-            match written.there() {
+            match written.found().next() {
                 // An earlier attempt has already removed the progress marker, but the response to
                 // that attempt was lost. So the write is done.
                 None if note.is_none() => return Ok(()),
                 // This process wrote the stored progress marker, but the response to that write was
                 // lost. Retry with the revision of the stored marker.
-                Some(there) if there.signed().is_some_and(|signed| signed.by == by) => {
+                Some(there) if signed(&there).is_some_and(|signed| signed.by == by) => {
                     *noted = Some(there.mod_revision);
                 }
                 _ => return Err(self.refusal()),
@@ -290,9 +229,33 @@ impl Side {
         }
     }
 
+    async fn adopt(&self, batch: &Batch, txn: Value) -> Result<Transacted, Error> {
+        let entries: Vec<_> = batch.entries().map(Entry::as_adopted).collect();
+        let leases: Vec<_> = batch.leases().map(Lease::as_adopted).collect();
+        let above = batch.above;
+        let adoption = json!({"above": above, "entries": entries, "leases": leases, "txn": txn});
+        self.gateway.ask("dui/adopt", &adoption).await
+    }
+
+    /// Writes `batch` with etcd's own methods. A lease then begins with its whole time.
+    async fn put(&self, batch: &Batch, mut txn: Value) -> Result<Transacted, Error> {
+        for lease in batch.leases() {
+            let grant = json!({"ID": lease.id.to_string(), "TTL": lease.ttl});
+            match self.gateway.ask::<IgnoredAny>("lease/grant", &grant).await {
+                // An earlier batch has had the lease too.
+                Ok(_) | Err(Error::Etcd { code: REFUSED, .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        if let Some(operations) = txn["success"].as_array_mut() {
+            operations.extend(batch.entries().map(Entry::as_operation));
+        }
+        self.gateway.ask("kv/txn", &txn).await
+    }
+
     fn refusal(&self) -> Error {
         Error::Etcd {
-            address: self.client.address().into(),
+            address: self.gateway.address().into(),
             code: REFUSED,
             why: "another \"dui migrate\" has written here, and this command would undo \
                 its changes: run only one migration at a time"
@@ -313,36 +276,12 @@ impl Side {
             "fragment": true,
         });
         let request = json!({"create_request": create});
-        Ok(Watch {
-            messages: self.client.gateway_stream("watch", &request).await?,
-            prefix: self.prefix.clone(),
-            incomplete: Vec::new(),
-        })
+        let messages = self.gateway.watch(&request).await?;
+        Ok(Watch::new(messages, self.gateway.address()))
     }
 
-    async fn range(&self, request: &serde_json::Value) -> Result<Answered, Error> {
-        self.ask("kv/range", request).await
-    }
-
-    /// Sends a request, and retries it after a transient error, such as a leader
-    /// change. All requests of a migration are safe to retry.
-    async fn ask<T: DeserializeOwned>(
-        &self,
-        method: &str,
-        request: &serde_json::Value,
-    ) -> Result<T, Error> {
-        let began = Instant::now();
-        loop {
-            match self.client.gateway(method, request).await {
-                // If the store is unreachable, the address is most likely wrong. So report the
-                // error at once, without a retry.
-                Err(error @ Error::Unreachable { .. }) => return Err(error),
-                Err(error) if error.may_pass() && began.elapsed() < REPEAT_MAX => {
-                    sleep(PAUSE).await;
-                }
-                answer => return answer,
-            }
-        }
+    async fn range(&self, request: &Value) -> Result<Ranged, Error> {
+        self.gateway.ask("kv/range", request).await
     }
 
     /// The exclusive end of the migrated key range. This range contains all keys that begin with
@@ -362,138 +301,6 @@ impl Side {
     }
 }
 
-impl Watch {
-    /// Waits for the next message of the watch. Returns `None` if the watch has ended. This method
-    /// is cancellation safe.
-    pub(super) async fn next(&mut self) -> Result<Option<Told>, Error> {
-        let watched: Option<Watched> = self.messages.next().await?;
-        let Some(Events {
-            canceled,
-            compact_revision,
-            fragment,
-            events,
-        }) = watched.and_then(|watched| watched.result)
-        else {
-            return Ok(None);
-        };
-        if canceled {
-            return Ok((compact_revision > 0).then_some(Told::Compacted));
-        }
-        let last = |events: &[Event]| events.last().map_or(0, |event| event.kv.mod_revision);
-        self.incomplete.extend(events);
-        let mut events = std::mem::take(&mut self.incomplete);
-        if fragment {
-            // The last revision in this fragment may continue in the next message. So keep the
-            // changes of that revision in `incomplete` for now.
-            let last = last(&events);
-            let whole = events.partition_point(|event| event.kv.mod_revision < last);
-            self.incomplete = events.split_off(whole);
-        }
-        let last = last(&events);
-        let wanted = events.into_iter().map(Event::changed);
-        let wanted = wanted.filter(|change| {
-            change.key.starts_with(self.prefix.as_bytes()) && !is_note(&change.key)
-        });
-        Ok(Some(Told::Changes(wanted.collect(), last)))
-    }
-}
-
-impl Written {
-    /// Returns the stored progress marker. The response contains the marker only if the
-    /// transaction's comparison failed.
-    fn there(self) -> Option<Kv> {
-        let mut found = self.responses.into_iter();
-        let found = found.find_map(|found| found.response_range)?;
-        found.kvs.into_iter().next()
-    }
-}
-
-impl Kv {
-    fn signed(&self) -> Option<Signed> {
-        let text = STANDARD.decode(&self.value).ok()?;
-        serde_json::from_slice(&text).ok()
-    }
-
-    fn entry(self) -> Option<Entry> {
-        let Self {
-            key, value, lease, ..
-        } = self;
-        (lease == 0 && !is_note(&key)).then_some(Entry { key, value })
-    }
-}
-
-impl Event {
-    fn changed(self) -> Changed {
-        let is_there = self.kind != "DELETE" && self.kv.lease == 0;
-        Changed {
-            revision: self.kv.mod_revision,
-            key: self.kv.key,
-            value: is_there.then_some(self.kv.value),
-        }
-    }
-}
-
-fn is_note(key: &[u8]) -> bool {
-    key.starts_with(NOTES.as_bytes())
-}
-
-fn operation((key, value): (&[u8], Option<&str>)) -> serde_json::Value {
-    let key = encoded(key);
-    match value {
-        Some(value) => json!({"request_put": {"key": key, "value": value}}),
-        None => json!({"request_delete_range": {"key": key}}),
-    }
-}
-
-fn encoded(bytes: impl AsRef<[u8]>) -> String {
-    STANDARD.encode(bytes)
-}
-
-/// Reads a 64-bit integer. etcd's JSON gateway encodes such integers as strings.
-fn number<'de, D: Deserializer<'de>>(from: D) -> Result<i64, D::Error> {
-    let text = String::deserialize(from)?;
-    text.parse().map_err(serde::de::Error::custom)
-}
-
-fn bytes<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
-    let text = String::deserialize(from)?;
-    STANDARD.decode(text).map_err(serde::de::Error::custom)
-}
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-    use super::*;
-
-    #[test]
-    fn answers_of_etcd_are_read_and_entries_with_a_lease_are_left_out() {
-        let answered: Answered = serde_json::from_str(
-            r#"{"header":{"cluster_id":"14841639068965178418","revision":"7","raft_term":"2"},
-            "kvs":[{"key":"YQ==","create_revision":"2","mod_revision":"7","version":"3","value":"MQ=="},
-            {"key":"Yg==","mod_revision":"5"},{"key":"Yw==","lease":"7587","value":"MQ=="},
-            {"key":"ZHVpL21pZ3JhdGlvbi8=","value":"MQ=="}],"count":"4"}"#,
-        )
-        .unwrap();
-        assert_eq!(answered.header.revision, 7);
-        let entries: Vec<Entry> = answered.kvs.into_iter().filter_map(Kv::entry).collect();
-        let entry = |key: &[u8], value: &str| Entry {
-            key: key.into(),
-            value: value.into(),
-        };
-        assert_eq!(entries, [entry(b"a", "MQ=="), entry(b"b", "")]);
-    }
-
-    #[test]
-    fn a_key_that_gets_a_lease_is_no_longer_copied() {
-        let changed = |text: &str| {
-            let event: Event = serde_json::from_str(text).unwrap();
-            event.changed().value
-        };
-        let put = r#"{"kv":{"key":"YQ==","mod_revision":"7","value":"MQ=="}}"#;
-        assert_eq!(changed(put).as_deref(), Some("MQ=="));
-        let leased = r#"{"kv":{"key":"YQ==","mod_revision":"7","value":"MQ==","lease":"9"}}"#;
-        assert_eq!(changed(leased), None);
-        let deleted = r#"{"type":"DELETE","kv":{"key":"YQ==","mod_revision":"7"}}"#;
-        assert_eq!(changed(deleted), None);
-    }
+fn signed(entry: &Entry) -> Option<Signed> {
+    serde_json::from_slice(&decoded(&entry.value)?).ok()
 }

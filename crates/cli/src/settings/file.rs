@@ -71,7 +71,7 @@ fn parse(text: &str) -> Result<Vec<Line>, Vec<(usize, String)>> {
             continue;
         };
         let name = setting.name;
-        match text_of(setting.shape, value.get_ref()) {
+        match text_of(setting, value.get_ref()) {
             Some(text) => lines.push(Line { name, text, line }),
             None => problems.push((
                 line,
@@ -92,18 +92,25 @@ fn parse(text: &str) -> Result<Vec<Line>, Vec<(usize, String)>> {
 }
 
 /// Converts a TOML value to a string in command-line syntax. Returns `None` if the TOML type does
-/// not match `shape`.
-fn text_of(shape: Shape, value: &DeValue<'_>) -> Option<String> {
-    match (shape, value) {
-        (Shape::Text | Shape::List, DeValue::String(text)) => Some(text.clone().into_owned()),
-        (Shape::Number, DeValue::Integer(number)) => {
+/// not match the setting.
+fn text_of(setting: &Setting, value: &DeValue<'_>) -> Option<String> {
+    match (setting.shape, value) {
+        (Shape::Text | Shape::Size | Shape::List, DeValue::String(text)) => {
+            Some(text.clone().into_owned())
+        }
+        (Shape::Number | Shape::Size, DeValue::Integer(number)) => {
             let number = i64::from_str_radix(number.as_str(), number.radix()).ok()?;
             Some(number.to_string())
         }
         (Shape::Switch, DeValue::Boolean(on)) => Some(on.to_string()),
         (Shape::List, DeValue::Array(items)) => {
             let items: Option<Vec<&str>> = items.iter().map(|i| i.get_ref().as_str()).collect();
-            items.map(|items| items.join(","))
+            let items = items?;
+            // Joined, a tag without its `=` would pass as the end of the tag before it.
+            let bad = items
+                .iter()
+                .find(|it| setting.name == "tag" && (setting.check)(it).is_err());
+            Some(bad.map_or_else(|| items.join(","), |bad| (*bad).into()))
         }
         _ => None,
     }
@@ -113,7 +120,7 @@ fn expected(setting: &Setting) -> String {
     match setting.shape {
         Shape::Text => format!("a string, {}", setting.expected),
         Shape::List => format!("a string or an array of strings, {}", setting.expected),
-        Shape::Number | Shape::Switch => setting.expected.into(),
+        Shape::Number | Shape::Size | Shape::Switch => setting.expected.into(),
     }
 }
 

@@ -26,7 +26,7 @@ pub(crate) fn as_variables(settings: &Settings, problem: &str) -> Option<String>
 fn example(setting: &Setting) -> String {
     let value = match setting.shape {
         Shape::Switch => "true",
-        Shape::Text | Shape::Number | Shape::List => setting.placeholder,
+        Shape::Text | Shape::Number | Shape::Size | Shape::List => setting.placeholder,
     };
     format!("-e {}={value}", setting.variable())
 }

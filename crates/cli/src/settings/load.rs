@@ -18,7 +18,7 @@ use zeroize::Zeroizing;
 use super::source::{Raw, Source};
 use super::table::{Setting, Settings, TABLE};
 use super::value::Shape;
-use super::{file, unknown};
+use super::{file, home, unknown};
 
 /// The settings that were given as flags. The parser of the command line has
 /// already checked them.
@@ -111,7 +111,7 @@ fn argument(setting: &'static Setting) -> clap::Arg {
         Shape::List => argument
             .value_name(setting.placeholder)
             .action(clap::ArgAction::Append),
-        Shape::Text | Shape::Number => argument.value_name(setting.placeholder),
+        Shape::Text | Shape::Number | Shape::Size => argument.value_name(setting.placeholder),
     }
 }
 
@@ -123,6 +123,8 @@ pub(crate) struct Loaded {
     pub(crate) key: Option<Zeroizing<String>>,
     /// Variables that look like settings but are unknown, each with a remedy.
     pub(crate) unknown: Vec<(String, String)>,
+    /// Warnings about paths that begin with `~`.
+    pub(crate) tildes: Vec<String>,
 }
 
 /// Reads all settings from the flags, the environment of this process, and a file.
@@ -166,10 +168,10 @@ pub(crate) fn load(
             lines.insert(line.name, (line.text, source));
         }
     }
-    let mut winners = BTreeMap::new();
+    let (mut winners, mut tildes) = (BTreeMap::new(), Vec::new());
     for setting in TABLE {
         let name = setting.name;
-        let winner = if let Some(text) = flags.0.get(name) {
+        let mut winner = if let Some(text) = flags.0.get(name) {
             (text.clone(), Source::Flag)
         } else if let Some(text) = variable(&setting.variable()) {
             (text, Source::Environment(setting.variable()))
@@ -178,6 +180,12 @@ pub(crate) fn load(
         } else {
             (setting.default.to_owned(), Source::Default)
         };
+        if matches!(setting.placeholder, "FILE" | "DIR") {
+            let expanded = home::expand(&winner.0, variable("HOME").as_deref());
+            let (path, warning) = expanded.map_err(|why| vec![format!("{name}: {why}")])?;
+            winner.0 = path;
+            tildes.extend(warning);
+        }
         winners.insert(name, winner);
     }
     let raw = Raw(winners);
@@ -197,6 +205,7 @@ pub(crate) fn load(
         raw,
         key,
         unknown: Vec::new(),
+        tildes,
     })
 }
 
@@ -209,6 +218,15 @@ fn check_together(settings: &Settings) -> Result<(), Vec<String>> {
         problems.push(
             "--api-insecure opens the API without tokens, but --token-file requires tokens: pass \
              only one of the two"
+                .into(),
+        );
+    }
+    if let Some(url) = &settings.advertise_client_url.value
+        && url.0.starts_with("http://")
+        && settings.tls_cert.value.is_some()
+    {
+        problems.push(
+            "--advertise-client-url begins with http://, but the port uses TLS: write https://"
                 .into(),
         );
     }

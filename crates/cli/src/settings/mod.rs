@@ -6,8 +6,10 @@
 //! all use this table, so they always agree. [`mod@load`] decides which source of a setting is
 //! used: the flag, the variable, the file, or the default.
 
+mod etcd;
 mod file;
 mod hint;
+mod home;
 mod load;
 mod print;
 mod source;

@@ -63,7 +63,7 @@ fn assignment(setting: &Setting, text: &str) -> String {
         _ if text.is_empty() => format!("# {name} ="),
         Shape::Number => format!("{name} = {text}"),
         Shape::Switch => format!("{name} = {}", bool::parse(text).unwrap_or_default()),
-        Shape::Text | Shape::List => format!("{name} = {}", quoted(text)),
+        Shape::Text | Shape::Size | Shape::List => format!("{name} = {}", quoted(text)),
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use dui_node::PeerPlace;
 use dui_node::core::{ClusterName, NodeName, Role};
 
+use super::etcd::{ClientUrl, Interval, RequestBytes, TxnOps};
 use super::source::{Raw, Sourced};
 use super::value::{
     AdvertiseAddress, Ahead, AlarmClears, BindAddress, Compaction, Discovery, Expected, Life,
@@ -88,7 +89,8 @@ settings! {
          and leading.";
     "tag" tag: Tagged = "", "KEY=VALUE",
         "A label of this node. `dui members` and the API show the tags. To set several tags, \
-         repeat the flag or separate the tags with commas. The tags are stored in the shared \
+         repeat the flag or separate the tags with commas. A comma belongs to the value unless \
+         another KEY= follows. The tags are stored in the shared \
          entry dui/tags/ID.";
     "cluster" cluster: ClusterName = "dui", "NAME",
         "Name of the cluster. Nodes find each other if they have the same cluster name and \
@@ -113,6 +115,10 @@ settings! {
     "etcd-port" etcd_port: Option<PortNumber> = "", "PORT",
         "An additional TCP port that works like the client port. It is for etcd clients, which \
          expect port 2379. Both ports serve etcd's API.";
+    "advertise-client-url" advertise_client_url: Option<ClientUrl> = "", "URL",
+        "The URL under which etcd's member list shows this node, such as https://db1.example:2379. \
+         Set it if the certificate has a host name and no IP address. The default has the node's \
+         IP address and its client port.";
     "peer-port" peer_port: PortNumber = "7781", "PORT",
         "UDP and TCP port for other nodes. On loopback, if the default port is in use, the node \
          uses the next free port.";
@@ -159,6 +165,23 @@ settings! {
          it, but keeps the last hour, and at least the last 10,000 revisions. If the history uses \
          a quarter of --quota-bytes, the leader keeps less history. With \"off\", history is \
          deleted only when a client requests a compaction.";
+    "max-request-bytes" max_request_bytes: RequestBytes = "1536KiB", "SIZE",
+        "The largest write of consistent entries, up to 10MiB. A number without a unit means \
+         bytes. Use the same value on all nodes.";
+    "max-txn-ops" max_txn_ops: TxnOps = "128", "N",
+        "Maximum number of conditions in a transaction, and of operations in each of its \
+         branches, up to 10000. Use the same value on all nodes.";
+    "watch-progress-interval" watch_progress_interval: Interval<100, 1> = "10m", "DURATION",
+        "How often an idle watch of consistent entries is told the current revision, if it has \
+         asked for that. kubeadm uses 5s. Use the same value on all managers.";
+    "backup-dir" backup_dir: Option<PathBuf> = "", "DIR",
+        "Directory into which this node saves a backup at intervals, as `dui backup` does. Any \
+         node can do this. Choose another disk than that of --data-dir.";
+    "backup-interval" backup_interval: Interval<1_000, 31> = "1h", "DURATION",
+        "Time between two backups in --backup-dir.";
+    "backup-keep" backup_keep: NonZeroU32 = "24", "N",
+        "How many backups of the current cluster stay in --backup-dir. The node removes older \
+         ones after it has saved a new one.";
     "shared-memory" shared_memory: Size = "256MiB", "SIZE",
         "Memory limit for shared entries. Above the limit, writes fail with status 507. Every \
          node stores all entries, so use the same value on all nodes.";

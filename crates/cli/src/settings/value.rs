@@ -18,6 +18,8 @@ use crate::time::parse_duration;
 pub(crate) enum Shape {
     Text,
     Number,
+    /// A string with a unit, or a number of bytes.
+    Size,
     Switch,
     /// An array of strings, or one comma-separated string.
     List,
@@ -128,19 +130,24 @@ impl Value for Life {
 pub(crate) struct Size(pub(crate) u64);
 
 impl Value for Size {
+    const SHAPE: Shape = Shape::Size;
     const EXPECTED: &'static str = "a size such as 64MiB or 2GiB, at least 1MiB";
 
     fn parse(text: &str) -> Result<Self, String> {
-        let units = [("MiB", 20), ("GiB", 30), ("TiB", 40)];
-        let bytes = units.into_iter().find_map(|(unit, bits)| {
-            let number = text.strip_suffix(unit)?.trim_end();
-            number.parse::<u64>().ok()?.checked_mul(1 << bits)
-        });
-        bytes
+        bytes_in(text)
             .filter(|bytes| (1 << 20..=1 << 50).contains(bytes))
             .map(Self)
             .ok_or_else(|| unlike(Self::EXPECTED, text))
     }
+}
+
+/// Reads a number of bytes, with or without a unit.
+pub(super) fn bytes_in(text: &str) -> Option<u64> {
+    let units = [("KiB", 10), ("MiB", 20), ("GiB", 30), ("TiB", 40), ("", 0)];
+    units.into_iter().find_map(|(unit, bits)| {
+        let number = text.strip_suffix(unit)?.trim_end();
+        number.parse::<u64>().ok()?.checked_mul(1 << bits)
+    })
 }
 
 /// The memory limit for the consistent entries, in bytes. Very small limits are allowed, because
@@ -149,17 +156,15 @@ impl Value for Size {
 pub(crate) struct Quota(pub(crate) u64);
 
 impl Value for Quota {
+    const SHAPE: Shape = Shape::Size;
     const EXPECTED: &'static str = "a size such as 512MiB or 8GiB, or a number of bytes";
 
     fn parse(text: &str) -> Result<Self, String> {
-        match text.parse::<u64>() {
+        match bytes_in(text) {
             // As in etcd, 0 selects the default limit of 2 GiB.
-            Ok(0) => Ok(Self(2 << 30)),
-            Ok(bytes) if bytes <= 1 << 50 => Ok(Self(bytes)),
-            _ => match Size::parse(text) {
-                Ok(Size(bytes)) => Ok(Self(bytes)),
-                Err(_) => Err(unlike(Self::EXPECTED, text)),
-            },
+            Some(0) => Ok(Self(2 << 30)),
+            Some(bytes) if bytes <= 1 << 50 => Ok(Self(bytes)),
+            _ => Err(unlike(Self::EXPECTED, text)),
         }
     }
 }
@@ -182,8 +187,7 @@ impl Value for Expected {
     }
 }
 
-/// The type of two settings: the limit of requests per second, and the limit of concurrent
-/// requests.
+/// A count, such as the limit of requests per second.
 impl Value for NonZeroU32 {
     const SHAPE: Shape = Shape::Number;
     const EXPECTED: &'static str = "a whole number from 1 to 1000000";
@@ -370,7 +374,7 @@ impl Value for Tagged {
 
     fn parse(text: &str) -> Result<Self, String> {
         let mut tags = Tags::new();
-        for item in items(text) {
+        for item in tag_items(text) {
             let (key, value) = item
                 .split_once('=')
                 .ok_or_else(|| unlike(Self::EXPECTED, item))?;
@@ -381,6 +385,22 @@ impl Value for Tagged {
         check_tags(&tags).map_err(|error| error.to_string())?;
         Ok(Self(tags))
     }
+}
+
+/// Splits `text` at each comma that another `KEY=` follows. Other commas belong to a value.
+fn tag_items(text: &str) -> Vec<&str> {
+    let (mut items, mut start, mut at) = (Vec::new(), 0, 0);
+    for piece in text.split(',') {
+        if piece.contains('=') {
+            items.push(&text[start..at]);
+            start = at;
+        }
+        at += piece.len() + 1;
+    }
+    items.push(&text[start..]);
+    let is_separator = |it: char| it == ',' || it.is_whitespace();
+    let items = items.into_iter().map(|it| it.trim_matches(is_separator));
+    items.filter(|item| !item.is_empty()).collect()
 }
 
 /// Discovery providers.
@@ -438,7 +458,7 @@ fn items(text: &str) -> impl Iterator<Item = &str> {
         .filter(|item| !item.is_empty())
 }
 
-fn unlike(expected: &str, got: &str) -> String {
+pub(super) fn unlike(expected: &str, got: &str) -> String {
     format!("expected {expected}, got '{got}'")
 }
 
@@ -446,6 +466,13 @@ fn unlike(expected: &str, got: &str) -> String {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+
+    #[test]
+    fn a_comma_begins_a_tag_only_before_a_key() {
+        let items = tag_items(",dc=Paris, France, a=1,2,b=,");
+        assert_eq!(items, ["dc=Paris, France", "a=1,2", "b="]);
+        assert!(Tagged::parse("France,a=1").is_err());
+    }
 
     #[test]
     fn a_comma_after_static_separates_its_peers() {

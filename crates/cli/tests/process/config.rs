@@ -129,3 +129,39 @@ fn a_variable_that_is_no_setting_is_named_with_the_one_that_was_meant() {
         ["# DUI_CLUSTR is not a setting: did you mean DUI_CLUSTER?"]
     );
 }
+
+/// Prints the settings of a file, in the working directory `dir` and with the home `/home/ann`.
+fn printed(dir: &std::path::Path, settings: &str) -> std::process::Output {
+    std::fs::write(dir.join("dui.toml"), settings).unwrap();
+    let mut run = dui();
+    run.args(["run", "--config", "dui.toml", "--print-config"]);
+    output(run.current_dir(dir).env("HOME", "/home/ann"))
+}
+
+#[test]
+fn a_file_may_have_sizes_as_numbers_and_tags_with_commas() {
+    let dir = tempfile::tempdir().unwrap();
+    let settings = "quota-bytes = 8589934592\ntag = [\"dc=Paris, France\", \"a=1,b=2\"]";
+    let text = stdout(&printed(dir.path(), settings));
+    assert!(text.contains("quota-bytes = \"8589934592\""), "{text}");
+    assert!(text.contains("dc=Paris, France,a=1,b=2"), "{text}");
+    let refused = stderr(&printed(dir.path(), "tag = [\"dc=Paris\", \"France\"]"));
+    assert!(
+        refused.contains("KEY=VALUE") && refused.contains("'France'"),
+        "{refused}"
+    );
+}
+
+#[test]
+fn a_tilde_is_the_home_directory_unless_a_directory_of_that_name_has_data() {
+    let dir = tempfile::tempdir().unwrap();
+    let data_dir = || {
+        let text = stdout(&printed(dir.path(), "data-dir = \"~/dui\""));
+        let line = text.lines().find(|line| line.starts_with("data-dir"));
+        line.unwrap().split('"').nth(1).unwrap().to_owned()
+    };
+    std::fs::create_dir_all(dir.path().join("~/dui")).unwrap();
+    assert_eq!(data_dir(), "/home/ann/dui");
+    std::fs::write(dir.path().join("~/dui/state"), "").unwrap();
+    assert_eq!(data_dir(), "~/dui");
+}

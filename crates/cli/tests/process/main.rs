@@ -6,6 +6,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod asking;
+mod backups;
 mod bench;
 mod cluster;
 mod completing;

@@ -2,7 +2,7 @@
 //! write. These tests need no etcd. They use two dui clusters, because dui also serves the API of
 //! etcd.
 
-use std::io::{BufRead, BufReader, Lines, Read};
+use std::io::{self, BufRead, BufReader, Lines, Read};
 use std::process::{Child, ChildStdout, Stdio};
 
 use nix::sys::signal::{Signal, kill};
@@ -25,9 +25,13 @@ fn put(node: &Node, key: &str, value: &str) {
     assert!(put.status.success(), "{}", stderr(&put));
 }
 
+fn listed(node: &Node) -> String {
+    stdout(&node.ask(&["list", "--consistent", "--json"]))
+}
+
 /// All entries, as pairs of a key and a value.
 fn entries(node: &Node) -> Vec<(String, String)> {
-    let listed = stdout(&node.ask(&["list", "--consistent", "--json"]));
+    let listed = listed(node);
     let entry = |line: &str| {
         let entry: Value = serde_json::from_str(line).unwrap();
         let text = |name: &str| entry[name].as_str().unwrap().to_owned();
@@ -130,10 +134,17 @@ fn entries_follow_to_the_other_side_and_back_also_after_an_interruption() {
     assert_eq!(follows["revision"], deleted["revision"]);
     put(&old, "b", "4");
     let there = migration.end();
-    assert_eq!(there["keys"], 200);
-    let mut expected = entries(&old);
-    expected.retain(|(key, _)| key != "brief");
-    assert_eq!(entries(&new), expected);
+    assert_eq!(there["keys"], 201);
+    assert_eq!(
+        listed(&new),
+        listed(&old),
+        "with revisions, versions and leases"
+    );
+    let leases = stdout(&new.ask(&["lease", "list", "--json"]));
+    assert!(leases.contains(lease), "{leases}");
+    let next = stdout(&new.ask(&["put", "b", "4", "--consistent", "--json"]));
+    let next = serde_json::from_str::<Value>(&next).unwrap()["revision"].as_u64();
+    assert!(next > deleted["revision"].as_u64() && next < Some(10_u64.pow(14)));
 
     let refused = Migration::start(&old, &new, &["--back"])
         .child
@@ -142,9 +153,14 @@ fn entries_follow_to_the_other_side_and_back_also_after_an_interruption() {
     assert_eq!(refused.code(), Some(1), "it has entries that would be lost");
     put(&new, "b", "5");
     let mut migration = Migration::start(&old, &new, &["--back", "--replace"]);
-    assert_eq!(migration.reports("copied")["changed"], 1);
+    // The key with the lease is removed, and copied again at the end.
+    assert_eq!(migration.reports("copied")["changed"], 2);
     migration.reports("follows");
+    let mut warnings = migration.child.stderr.take().unwrap();
     let back = migration.end();
+    let warnings = io::read_to_string(&mut warnings).unwrap();
+    assert!(warnings.contains("fencing tokens go back"), "{warnings}");
+    assert_eq!(back["keys"], 201);
     assert_ne!(back["hash"], there["hash"]);
     assert!(entries(&old).contains(&("b".into(), "5".into())));
 }

@@ -65,7 +65,7 @@ fn two_of_three_managers_are_lost_for_good() {
     let after = leader(&cy, "cy leads", |leader| leader["name"] == "cy");
     assert_ne!(after["cluster_id"], before["cluster_id"]);
     let token = |leader: &Value| leader["revision"].as_u64().unwrap();
-    assert!(token(&after) > token(&before) + (1 << 40));
+    assert!((token(&before) + (1 << 16)..10_u64.pow(14)).contains(&token(&after)));
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn a_copy_goes_from_a_cluster_to_a_new_one() {
     assert!(saved.status.success(), "{}", stderr(&saved));
     let told = stdout(&saved);
     assert!(told.contains("up to revision"), "{told}");
-    assert!(told.contains("the consistent entries"), "{told}");
+    assert!(told.contains("consistent entries of cluster"), "{told}");
     assert!(told.contains("no shared entries"), "{told}");
     let mode = fs::metadata(&file).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);

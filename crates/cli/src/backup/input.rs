@@ -1,0 +1,93 @@
+//! Input: opens a file that is a backup of dui or a snapshot of etcd. Its first bytes tell which.
+
+use std::fs::File;
+use std::io::{self, Cursor, Read};
+use std::path::Path;
+
+use dui_etcd::{SnapshotContent, SnapshotFile, is_snapshot};
+use dui_node::consensus::backup::is_backup;
+
+use crate::bar::Bar;
+use crate::failure::Failure;
+
+/// Enough bytes to tell the kind of a file.
+const BEGINNING_BYTES: u64 = 512;
+
+/// An open file.
+pub(super) enum Input {
+    /// A backup of dui, from its first byte.
+    Backup(Box<dyn Read + Send>),
+    /// What a snapshot of etcd holds.
+    Snapshot(SnapshotContent),
+}
+
+/// Opens `path`, or stdin for "-". A snapshot is read whole.
+pub(super) fn open(path: &Path) -> Result<Input, Failure> {
+    let name = path.display();
+    let failed = |what: &str, error| Failure::failed(format!("cannot {what} {name}: {error}"));
+    let file = match path.as_os_str() == "-" {
+        true => None,
+        false => Some(File::open(path).map_err(|error| failed("open", error))?),
+    };
+    let mut rest: Box<dyn Read + Send> = match &file {
+        Some(file) => Box::new(file.try_clone().map_err(|error| failed("open", error))?),
+        None => Box::new(io::stdin()),
+    };
+    let mut beginning = Vec::new();
+    let read = rest
+        .by_ref()
+        .take(BEGINNING_BYTES)
+        .read_to_end(&mut beginning);
+    read.map_err(|error| failed("read", error))?;
+    let is_ours = is_backup(&beginning);
+    if !is_ours && !is_snapshot(&beginning) {
+        return Err(Failure::failed(format!("{name}: {}", foreign(&beginning))));
+    }
+    let mut whole = Cursor::new(beginning).chain(rest);
+    if is_ours {
+        return Ok(Input::Backup(Box::new(whole)));
+    }
+    // The pages of a snapshot are in no order, so a pipe is first copied to a file.
+    let file = match file.filter(|it| it.metadata().is_ok_and(|it| it.file_type().is_file())) {
+        Some(file) => file,
+        None => tempfile::tempfile()
+            .and_then(|mut copy| io::copy(&mut whole, &mut copy).map(|_| copy))
+            .map_err(|error| failed("make a temporary copy of", error))?,
+    };
+    let mut bar = Bar::new();
+    let content = SnapshotFile(file).read(|done| bar.show("reading", done, ""));
+    bar.clear();
+    let content = content.map_err(|bad| Failure::failed(format!("{name}: {bad}")))?;
+    Ok(Input::Snapshot(content))
+}
+
+/// Says what a file is that cannot be restored, and what to do.
+fn foreign(beginning: &[u8]) -> String {
+    let is_packed = [
+        &b"\x1f\x8b"[..],
+        b"PK\x03\x04",
+        b"\x28\xb5\x2f\xfd",
+        b"\xfd7zXZ",
+        b"BZh",
+    ]
+    .iter()
+    .any(|magic| beginning.starts_with(magic))
+        || beginning.get(257..262) == Some(b"ustar");
+    let remedy = match beginning.first() {
+        None => "it is empty",
+        _ if is_packed => "it is compressed or an archive, so unpack it first",
+        Some(b'{' | b'[') => "it looks like JSON, which \"dui import\" reads",
+        _ => "pass a file of \"dui backup\" or \"etcdctl snapshot save\"",
+    };
+    format!("this is no backup of dui and no snapshot of etcd: {remedy}")
+}
+
+/// What a snapshot lacks, for people.
+pub(super) fn caveats(content: &SnapshotContent) -> impl Iterator<Item = &'static str> {
+    let hash = "the file has no hash, so damaged values cannot be noticed";
+    let auth = "etcd's users and roles are left out: give dui a --token-file";
+    let caveats = [(!content.has_hash, hash), (content.has_auth, auth)];
+    caveats
+        .into_iter()
+        .filter_map(|(holds, it)| holds.then_some(it))
+}

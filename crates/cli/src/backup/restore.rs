@@ -1,0 +1,141 @@
+//! Restore: `dui restore` creates a cluster from a backup, or from a snapshot of etcd.
+//!
+//! This command converts a snapshot to a backup, so a node never parses etcd's files.
+
+use std::io::{self, Cursor, Read, Write};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use dui_client::{Client, RecoveredCluster};
+use dui_etcd::SnapshotContent;
+use dui_node::consensus::backup::Backup;
+use dui_node::consensus::ids::ClusterId;
+use dui_node::consensus::state::State;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::input::{self, Input};
+use super::title::Title;
+use crate::args::RestoreArgs;
+use crate::ask::client_of_one;
+use crate::bar::Bar;
+use crate::failure::Failure;
+use crate::screen::Screen;
+use crate::text::Text;
+
+#[derive(Serialize)]
+struct Restored {
+    #[serde(flatten)]
+    cluster: RecoveredCluster,
+    /// The revision of the consistent entries in the file.
+    entries_revision_before: i64,
+    /// Their revision now. `None` if the node has not told it.
+    entries_revision: Option<u64>,
+}
+
+/// Runs `dui restore`.
+pub(crate) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
+    let client = client_of_one(&args.ask)?;
+    let file = match input::open(&args.file)? {
+        Input::Backup(file) => file,
+        Input::Snapshot(content) => {
+            for caveat in input::caveats(&content) {
+                let _ = writeln!(io::stderr(), "warning: {caveat}");
+            }
+            Box::new(as_backup(content, &client).await?)
+        }
+    };
+    let progress = Arc::new(Mutex::new((Title::default(), Bar::new())));
+    let file = Watched(file, progress.clone());
+    let cluster = client.restore_above(file, args.min_revision).await;
+    let entries_revision_before = {
+        let (title, bar) = &*progress.lock().unwrap_or_else(PoisonError::into_inner);
+        bar.clear();
+        title.entries_revision()
+    };
+    let restored = Restored {
+        cluster: cluster?,
+        entries_revision_before,
+        entries_revision: entries_revision(&client).await,
+    };
+    Screen::stdout().answer(args.json, &restored, || restored.text())?;
+    match args.min_revision {
+        Some(least) if restored.cluster.revision <= least => Err(Failure::failed(
+            "this node runs an older release, which ignores --min-revision: upgrade it, and \
+             restore again with an empty data directory",
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// The bytes of a backup for the cluster of `client`'s node.
+async fn as_backup(content: SnapshotContent, client: &Client) -> Result<Pieces, Failure> {
+    let name = client.this().await?.cluster.parse();
+    // A snapshot does not name its cluster.
+    let mut origin = [0; 16];
+    getrandom::fill(&mut origin).map_err(|error| Failure::failed(error.to_string()))?;
+    let backup = Backup {
+        name: name.map_err(|_| Failure::failed("the node has told no name of a cluster"))?,
+        cluster: ClusterId(u128::from_be_bytes(origin)),
+        made_ms: 0,
+        state: State::of_entries(content.store),
+    };
+    // The first piece takes seconds for a large store, so it is made before the request begins.
+    let mut rest = Box::new(backup.pieces());
+    let piece = Cursor::new(rest.next().unwrap_or_default());
+    Ok(Pieces { piece, rest })
+}
+
+async fn entries_revision(client: &Client) -> Option<u64> {
+    let request = json!({"key": "AA==", "count_only": true});
+    let answer: Value = client.gateway("kv/range", &request).await.ok()?;
+    answer["header"]["revision"].as_str()?.parse().ok()
+}
+
+impl Restored {
+    fn text(&self) -> Text {
+        let RecoveredCluster {
+            cluster_id,
+            revision,
+            ..
+        } = &self.cluster;
+        let before = self.entries_revision_before;
+        let mut text = Text::line(format!(
+            "this manager created cluster {cluster_id} with the entries of revision {before};"
+        ));
+        text.push(Text::line(format!(
+            "revisions continue at {}. Start the other managers with empty data directories",
+            self.entries_revision.unwrap_or(*revision)
+        )));
+        text
+    }
+}
+
+/// Reads the pieces of a backup as one file.
+struct Pieces {
+    piece: Cursor<Vec<u8>>,
+    rest: Box<dyn Iterator<Item = Vec<u8>> + Send>,
+}
+
+impl Read for Pieces {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.piece.position() == self.piece.get_ref().len() as u64
+            && let Some(next) = self.rest.next()
+        {
+            self.piece = Cursor::new(next);
+        }
+        self.piece.read(buffer)
+    }
+}
+
+/// A backup that shows how much of it is sent.
+struct Watched(Box<dyn Read + Send>, Arc<Mutex<(Title, Bar)>>);
+
+impl Read for Watched {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let bytes = self.0.read(buffer)?;
+        let (title, bar) = &mut *self.1.lock().unwrap_or_else(PoisonError::into_inner);
+        title.read(&buffer[..bytes]);
+        title.show(bar, "sending");
+        Ok(bytes)
+    }
+}

@@ -1,0 +1,131 @@
+//! Save: `dui backup` writes the replicated state of the managers to a file, or checks such a file.
+
+use std::io::{self, Read};
+use std::path::Path;
+
+use dui_client::{Client, rfc3339};
+use dui_node::consensus::backup::Loading;
+use dui_node::kv::Store;
+
+use super::input::{self, Input};
+use super::title::Title;
+use crate::args::BackupArgs;
+use crate::ask::client;
+use crate::bar::Bar;
+use crate::failure::Failure;
+use crate::save::Draft;
+use crate::screen::Screen;
+use crate::signals::{Children, Signals};
+use crate::text::Text;
+
+/// Runs `dui backup`.
+pub(crate) async fn backup(args: BackupArgs) -> Result<(), Failure> {
+    let screen = Screen::stdout();
+    if args.verify {
+        return Ok(screen.print(&verify(&args.file)?)?);
+    }
+    let to_stdout = args.file.as_os_str() == "-";
+    if to_stdout && screen.is_a_terminal() {
+        let why = "a backup is binary, not text: pipe it, or name a file instead of \"-\"";
+        return Err(Failure::usage(why));
+    }
+    let client = client(&args.ask)?;
+    if to_stdout {
+        download(&client, |piece| Ok(screen.write(piece)?)).await?;
+        return Ok(());
+    }
+    // Handle signals, so that an interrupted backup removes its incomplete file.
+    let mut signals = Signals::install(Children::Own)?;
+    let text = tokio::select! {
+        text = save(&client, &args.file) => text?,
+        () = signals.leave() => {
+            let file = args.file.display();
+            return Err(Failure::failed(format!("stopped: {file} was not changed")));
+        }
+    };
+    Ok(screen.print(&text)?)
+}
+
+async fn download(
+    client: &Client,
+    mut write: impl FnMut(&[u8]) -> Result<(), Failure>,
+) -> Result<Title, Failure> {
+    let mut pieces = client.backup_in_pieces().await?;
+    let (mut title, mut bar) = (Title::default(), Bar::new());
+    let downloaded = async {
+        while let Some(piece) = pieces.next().await? {
+            write(&piece)?;
+            title.read(&piece);
+            title.show(&mut bar, "saving");
+        }
+        Ok(())
+    };
+    let downloaded = downloaded.await;
+    bar.clear();
+    downloaded.map(|()| title)
+}
+
+/// Saves a backup to this file. Returns a message that says what the backup has, and what not.
+async fn save(client: &Client, path: &Path) -> Result<Text, Failure> {
+    let file = path.display();
+    let failed = |error: io::Error| {
+        Failure::failed(format!("cannot write {file}: {error}; nothing was changed"))
+    };
+    let mut draft = Draft::new(path).map_err(failed)?;
+    let title = download(client, |piece| draft.write(piece).map_err(failed)).await?;
+    draft.finish().map_err(failed)?;
+    let mut text = Text::line(format!("{} bytes in {file}", title.bytes));
+    if let Some((name, revision)) = title.cluster() {
+        text.push(Text::line(format!(
+            "the backup has the consistent entries of cluster {name} at revision {}, and its \
+             views and demoted managers up to revision {revision}",
+            title.entries_revision()
+        )));
+    }
+    text.push(Text::line(
+        "it has no shared entries (\"dui export\" saves them), keys, tokens or settings",
+    ));
+    Ok(text)
+}
+
+/// Reads a file as a restore would, without a node. Returns what it holds.
+fn verify(path: &Path) -> Result<Text, Failure> {
+    let name = path.display();
+    let mut file = match input::open(path)? {
+        Input::Backup(file) => file,
+        Input::Snapshot(content) => {
+            let mut text = Text::line(format!("{name} is a whole snapshot of etcd"));
+            text.push(holding(&content.store));
+            input::caveats(&content).for_each(|it| text.push(Text::line(it)));
+            return Ok(text);
+        }
+    };
+    let (mut loading, mut title, mut bar) = (Loading::default(), Title::default(), Bar::new());
+    let mut buffer = vec![0; 256 << 10];
+    let read = loop {
+        match file.read(&mut buffer) {
+            Ok(0) => break loading.finish().map_err(|bad| format!("{name}: {bad}")),
+            Ok(bytes) => {
+                loading.read(&buffer[..bytes]);
+                title.read(&buffer[..bytes]);
+                title.show(&mut bar, "reading");
+            }
+            Err(error) => break Err(format!("cannot read {name}: {error}")),
+        }
+    };
+    bar.clear();
+    let backup = read.map_err(Failure::failed)?;
+    let (cluster, made) = (backup.name, rfc3339(backup.made_ms));
+    let mut text = Text::line(format!(
+        "{name} is a whole backup of cluster {cluster}, from {made}"
+    ));
+    text.push(holding(backup.state.kv()));
+    Ok(text)
+}
+
+fn holding(store: &Store) -> Text {
+    let (keys, leases, revision) = (store.key_count(), store.leases().count(), store.revision());
+    Text::line(format!(
+        "it has {keys} consistent entries and {leases} leases, at revision {revision}"
+    ))
+}

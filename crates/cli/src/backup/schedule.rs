@@ -1,0 +1,251 @@
+//! Schedule: a node that has `--backup-dir` saves a backup at intervals, and removes old ones.
+//!
+//! The name of a file holds its time and its cluster, so the directory is the only state. Only
+//! backups of the current cluster are removed. After a loss of all managers, an empty new cluster
+//! must not push out the backups that are needed.
+
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use dui_api::App;
+use dui_node::Handle;
+use futures_util::StreamExt;
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::TimeZone;
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
+
+use super::title::Title;
+use crate::save::Draft;
+use crate::settings::Settings;
+
+/// The longest pause after a backup has failed.
+const RETRY: Duration = Duration::from_secs(30);
+/// The longest wait for the next piece. The leader encodes the state twice before the first one.
+const PIECE_TIMEOUT: Duration = Duration::from_secs(120);
+/// An unfinished file that nobody has written for this long was left by a killed process.
+const ABANDONED: Duration = Duration::from_secs(3_600);
+const STAMP: &str = "%Y%m%dT%H%M%SZ";
+
+/// The scheduled backups of a node.
+#[derive(Clone)]
+pub(crate) struct Schedule {
+    dir: PathBuf,
+    every: Duration,
+    keep: usize,
+}
+
+/// A backup in the directory.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Saved {
+    made: SystemTime,
+    cluster: String,
+}
+
+impl Schedule {
+    /// `None` without `--backup-dir`.
+    pub(crate) fn of(settings: &Settings) -> Option<Self> {
+        Some(Self {
+            dir: settings.backup_dir.value.clone()?,
+            every: settings.backup_interval.value.0,
+            keep: settings.backup_keep.value.get() as usize,
+        })
+    }
+
+    /// Makes backups for as long as the process runs.
+    pub(crate) async fn run(self, handle: Handle, app: App) {
+        let (mut newest, mut failures) = (SystemTime::now(), 0);
+        app.note_backups(newest, failures);
+        let saved = self.apart(Self::list).await.unwrap_or_default();
+        newest = saved.last().map_or(newest, |it| it.made);
+        loop {
+            app.note_backups(newest, failures);
+            handle.consistent().other_leader(None).await;
+            let pause = match self.turn(&handle, &app).await {
+                Ok(made) => {
+                    newest = made;
+                    self.every
+                        .saturating_sub(made.elapsed().unwrap_or_default())
+                }
+                Err(error) => {
+                    failures += 1;
+                    tracing::error!(
+                        target: "dui", event = "backup_failed", dir = %self.dir.display(),
+                        reason = %error, remedy = "check the directory and its disk; the node tries again",
+                    );
+                    RETRY.min(self.every)
+                }
+            };
+            app.note_backups(newest, failures);
+            // A backup that takes longer than the interval must not keep the leader busy.
+            sleep(pause.max(RETRY.min(self.every) / 2)).await;
+        }
+    }
+
+    /// Makes a backup if one is due. Returns the time of the newest.
+    async fn turn(&self, handle: &Handle, app: &App) -> io::Result<SystemTime> {
+        let header = handle.consistent().header().await;
+        let header = header.ok_or_else(|| io::Error::other("the node knows no cluster"))?;
+        let cluster = format!("{:016x}", header.cluster_id);
+        let saved = self.apart(Self::list).await?;
+        // A backup from the future, by a clock that was wrong, does not count.
+        let is_fresh = |it: &&Saved| {
+            it.cluster == cluster && it.made.elapsed().is_ok_and(|age| age < self.every)
+        };
+        if let Some(fresh) = saved.iter().rfind(is_fresh) {
+            return Ok(fresh.made);
+        }
+        let made = SystemTime::now();
+        let new = Saved { made, cluster };
+        let path = self.dir.join(new.name());
+        let title = save(app, path.clone()).await?;
+        tracing::info!(
+            target: "dui", event = "backup_saved", file = %path.display(), bytes = title.bytes,
+            revision = title.entries_revision(),
+        );
+        self.apart(move |this| this.prune(&new)).await?;
+        Ok(made)
+    }
+
+    /// The backups in the directory, oldest first. Creates the directory if it is missing.
+    fn list(&self) -> io::Result<Vec<Saved>> {
+        DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&self.dir)?;
+        let mut all = Vec::new();
+        for entry in fs::read_dir(&self.dir)? {
+            let entry = entry?;
+            let name = entry.file_name().to_string_lossy().into_owned();
+            all.extend(Saved::named(&name));
+            // The name of a draft is that of its backup, a process id, and `.new`.
+            let drafted = name.strip_suffix(".new").and_then(|it| it.rsplit_once('.'));
+            if drafted.is_some_and(|(name, _)| Saved::named(name).is_some())
+                && entry
+                    .metadata()?
+                    .modified()?
+                    .elapsed()
+                    .is_ok_and(|it| it > ABANDONED)
+            {
+                remove(&entry.path())?;
+            }
+        }
+        all.sort();
+        Ok(all)
+    }
+
+    /// Removes the oldest backups of the cluster of `new`, but never `new` itself.
+    fn prune(&self, new: &Saved) -> io::Result<()> {
+        let mut others = self.list()?;
+        others.retain(|it| it.cluster == new.cluster && it.name() != new.name());
+        let mut surplus = others.iter().rev().skip(self.keep - 1);
+        surplus.try_for_each(|old| remove(&self.dir.join(old.name())))
+    }
+
+    async fn apart<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Self) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        let this = self.clone();
+        spawn_blocking(move || work(&this)).await?
+    }
+}
+
+/// Writes the leader's state to `path`. The disk may hang, so only other threads touch it.
+async fn save(app: &App, path: PathBuf) -> io::Result<Title> {
+    let unsent = |why: &str| io::Error::other(format!("the leader did not send a backup: {why}"));
+    let mut pieces = app
+        .etcd()
+        .backup()
+        .await
+        .map_err(|it| unsent(it.message()))?;
+    let mut writing = spawn_blocking(move || Ok((Draft::new(&path)?, Title::default())));
+    loop {
+        let (mut draft, mut title) = writing.await?.map_err(|error: io::Error| error)?;
+        let failure = match timeout(PIECE_TIMEOUT, pieces.next()).await {
+            Ok(Some(Ok(piece))) => {
+                writing = spawn_blocking(move || {
+                    title.read(&piece);
+                    draft.write(&piece).map(|()| (draft, title))
+                });
+                continue;
+            }
+            Ok(None) if title.is_complete() => None,
+            Ok(Some(Err(status))) => Some(unsent(status.message())),
+            Ok(None) | Err(_) => Some(unsent("it has ended too early")),
+        };
+        let end = move || failure.map_or_else(|| draft.finish(), Err);
+        return spawn_blocking(end).await?.map(|()| title);
+    }
+}
+
+/// Removes a file, unless another node that shares the directory was faster.
+fn remove(path: &Path) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
+}
+
+impl Saved {
+    fn name(&self) -> String {
+        let made = Timestamp::try_from(self.made).unwrap_or_default();
+        format!("dui-{}-{}.backup", made.strftime(STAMP), self.cluster)
+    }
+
+    /// The inverse of [`Self::name`]. `None` for any other file.
+    fn named(name: &str) -> Option<Self> {
+        let middle = name.strip_prefix("dui-")?.strip_suffix(".backup")?;
+        let (stamp, cluster) = middle.split_once('-')?;
+        let made = TimeZone::UTC.to_timestamp(DateTime::strptime(STAMP, stamp).ok()?);
+        let saved = Self {
+            made: SystemTime::try_from(made.ok()?).ok()?,
+            cluster: cluster.into(),
+        };
+        (saved.name() == name).then_some(saved)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn only_the_oldest_backups_of_the_same_cluster_are_removed() {
+        let dir = tempfile::tempdir().unwrap();
+        let (new, old) = (
+            "dui-20260101T000000Z-aa.backup",
+            "dui-20260102T000000Z-aa.backup",
+        );
+        let kept = [
+            "dui-20250101T000000Z-bb.backup",
+            // The clock was set back before this one was made.
+            new,
+            "dui-20260103T000000Z-aa.backup",
+            "dui-20260104T000000Z-aa.backup.7.new",
+            "dui-mine-aa.backup",
+        ];
+        let abandoned = "dui-20260101T000000Z-aa.backup.7.new";
+        for name in kept.into_iter().chain([old, abandoned]) {
+            let file = fs::File::create(dir.path().join(name)).unwrap();
+            if name == abandoned {
+                file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+            }
+        }
+        let schedule = Schedule {
+            dir: dir.path().into(),
+            every: Duration::ZERO,
+            keep: 2,
+        };
+        schedule.prune(&Saved::named(new).unwrap()).unwrap();
+        let left = fs::read_dir(dir.path()).unwrap();
+        let mut left: Vec<_> = left.map(|it| it.unwrap().file_name()).collect();
+        left.sort();
+        assert_eq!(left, kept);
+    }
+}

@@ -1,0 +1,77 @@
+//! Backups: a node saves backups by itself, and a command checks and restores them.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use crate::cluster::{Cluster, dui, eventually, output, stderr, stdout};
+
+fn backups(dir: &Path) -> Vec<PathBuf> {
+    let all = fs::read_dir(dir).unwrap().map(|it| it.unwrap().path());
+    all.filter(|it| it.extension().unwrap() == "backup")
+        .collect()
+}
+
+#[test]
+fn a_node_keeps_its_newest_backups_and_one_of_them_restores_above_a_bound() {
+    let (cluster, dirs) = (Cluster::new("schedule"), tempfile::tempdir().unwrap());
+    let dir = dirs.path().join("backups");
+    let mut flags = vec!["--backup-interval", "1s", "--backup-keep", "1"];
+    flags.extend(["--backup-dir", dir.to_str().unwrap()]);
+    let ann = cluster.start("ann", &flags);
+    let first = ann.says("backup_saved", |_| true);
+    assert!(ann.ask(&["put", "a", "1", "--consistent"]).status.success());
+    ann.says("backup_saved", |saved| saved["revision"] == 2);
+    let first = Path::new(first["file"].as_str().unwrap());
+    eventually("the first is removed", || (!first.exists()).then_some(()));
+    drop(ann);
+
+    let file = backups(&dir).into_iter().max().unwrap();
+    let verify = || output(dui().args(["backup", "--verify"]).arg(&file));
+    let told = stdout(&verify());
+    assert!(
+        told.contains("1 consistent entries and 0 leases, at revision 2"),
+        "{told}"
+    );
+    let bo = cluster.start("bo", &["--expect", "3"]);
+    let path = file.to_str().unwrap();
+    let restored = bo.ask(&[
+        "restore",
+        path,
+        "--json",
+        "--min-revision",
+        "50000000000000",
+    ]);
+    let restored: Value = serde_json::from_str(&stdout(&restored)).unwrap();
+    assert_eq!(restored["entries_revision_before"], 2);
+    let revision = restored["entries_revision"].as_u64().unwrap();
+    assert!((5 * 10_u64.pow(13)..10_u64.pow(14)).contains(&revision));
+
+    let mut bytes = fs::read(&file).unwrap();
+    *bytes.last_mut().unwrap() ^= 1;
+    fs::write(&file, bytes).unwrap();
+    let damaged = verify();
+    assert_eq!(damaged.status.code(), Some(1));
+    assert!(stderr(&damaged).contains("checksum is wrong"));
+}
+
+#[test]
+fn a_directory_that_cannot_be_written_is_logged() {
+    let cluster = Cluster::new("unsaved");
+    let ann = cluster.start("ann", &["--backup-dir", "/dev/null/backups"]);
+    let failed = ann.says("backup_failed", |_| true);
+    assert!(
+        failed["reason"]
+            .as_str()
+            .unwrap()
+            .contains("Not a directory")
+    );
+}
+
+#[test]
+fn an_endless_file_of_another_kind_is_refused_from_its_first_bytes() {
+    let refused = output(dui().args(["backup", "--verify", "/dev/zero"]));
+    assert_eq!(refused.status.code(), Some(1));
+    assert!(stderr(&refused).contains("no backup of dui and no snapshot of etcd"));
+}

@@ -1,0 +1,175 @@
+"""Moves the data of a real etcd into dui and back: by `dui migrate`, and by snapshots."""
+
+import base64
+import json
+import shutil
+import signal
+import subprocess
+import unittest
+
+from tests.harness import lab, net, nodes, peers, stores, story
+from tests.harness.story import setUpModule  # noqa: F401
+
+PATIENCE_S = 60
+LEASE, SHORT_LEASE = "7587883422317413890", "7"
+ALL = {"key": "AA==", "range_end": "AA=="}
+
+
+def coded(text):
+    return base64.b64encode(text.encode()).decode()
+
+
+def run(*argv, **options):
+    argv = [str(word) for word in argv]
+    return subprocess.run(argv, capture_output=True, text=True, timeout=PATIENCE_S, check=False, **options)
+
+
+def entries(place):
+    return stores.call(place, "kv/range", ALL)["kvs"]
+
+
+def revision(place):
+    return int(stores.call(place, "kv/range", {"key": "AA=="})["header"]["revision"])
+
+
+class Flagged(stores.Dui):
+    def __init__(self, stage, count, *flags):
+        self.flags = flags
+        super().__init__(stage, count, stage.dir / "dui", 20_000)
+
+    def command(self, number):
+        return [*super().command(number), *(flag.format(self.ports[number]) for flag in self.flags)]
+
+
+class Moving(unittest.TestCase):
+    def setUp(self):
+        self.stage = lab.Stage("moving")
+        self.stage.binary = story.binary()
+        self.addCleanup(shutil.rmtree, self.stage.dir)
+        self.addCleanup(self.stage.end_processes)
+
+    def succeed(self, *argv, **options):
+        done = run(*argv, **options)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return done.stdout
+
+    def etcd(self, program, port=21_000):
+        """Starts etcd on the directory `etcd-PORT`, and returns its address."""
+        client, peer = (f"http://127.0.0.1:{port + offset}" for offset in (0, 1))
+        self.stage.spawn([program, "--data-dir", self.stage.dir / f"etcd-{port}", "--listen-client-urls", client,
+                          "--advertise-client-urls", client, "--listen-peer-urls", peer])
+        place = f"127.0.0.1:{port}"
+        net.wait_for("etcd leads", lambda: stores.leader_of([place]) is not None, PATIENCE_S)
+        return place
+
+    def fill(self, place):
+        """Writes versions, a deletion, large values, a lease, and a lock with a waiter. Then compacts."""
+        def put(key, value="1", lease="0"):
+            return {"request_put": {"key": coded(key), "value": coded(value), "lease": lease}}
+        for lease, ttl in ((LEASE, 600), (SHORT_LEASE, 300)):
+            stores.call(place, "lease/grant", {"ID": lease, "TTL": ttl})
+        for operations in (
+            [put(f"a/{number}", "x" * number) for number in range(120)],
+            [put("a/7", "2"), put("large", "x" * 1_400_000)],
+            [put("lock/z", lease=LEASE)],
+            [put("lock/7", lease=SHORT_LEASE)],
+            [{"request_delete_range": {"key": coded("a/9")}}],
+        ):
+            stores.call(place, "kv/txn", {"success": operations})
+        stores.call(place, "kv/compaction", {"revision": revision(place) - 1, "physical": True})
+
+    def continues(self, place, before, old_revision):
+        """The store at `place` has these entries and the leases, and has left the old revisions behind."""
+        self.assertEqual(entries(place), before)
+        self.assertTrue(old_revision < revision(place) < 10**14, revision(place))
+        status, text = nodes.ask(place, "POST", "/v3/kv/range", json.dumps({**ALL, "revision": old_revision + 1}))
+        self.assertIn(b"compacted", text, status)
+        lease = stores.call(place, "lease/timetolive", {"ID": LEASE, "keys": True})
+        self.assertEqual((lease["grantedTTL"], lease["keys"]), ("600", [coded("lock/z")]))
+
+    def restore(self, file, **options):
+        """Restores a file on a new manager, and returns its address."""
+        manager = self.stage.spawn([self.stage.binary, "run", "--discovery", "none", "--expect", "3"])
+        net.wait_for("the manager answers", lambda: run(self.stage.binary, "members").returncode == 0, PATIENCE_S)
+        self.succeed(self.stage.binary, "restore", file, **options)
+        return manager, "127.0.0.1:7777"
+
+    def test_a_migration_logs_in_and_keeps_revisions_leases_and_the_queue_of_a_lock(self):
+        etcd, dui = self.etcd(peers.etcd()), Flagged(self.stage, 3)
+        self.fill(etcd)
+        before, old_revision = entries(etcd), revision(etcd)
+        for command in (["user", "add", "root:pass:word"], ["auth", "enable"]):
+            self.succeed(peers.etcdctl(), "--endpoints", etcd, *command)
+        follower = dui.places[(dui.leader() + 1) % 3]
+        command = [self.stage.binary, "migrate", "etcd", etcd, "--addr", follower, "--json"]
+        self.assertIn("--etcd-user", run(*command).stderr)
+        self.assertIn("authentication failed", run(*command, "--etcd-user", "root:wrong").stderr)
+        password = self.stage.dir / "password"
+        password.write_bytes(b"\xef\xbb\xbfpass:word\r\n")
+        moving = stores.Running(self.stage, [*command, "--etcd-user", "root", "--etcd-password-file", password])
+        self.assertEqual([moving.result()["phase"] for _ in range(2)], ["copied", "follows"])
+
+        def left():
+            shown = self.succeed(peers.etcdctl(), "--endpoints", etcd, "--user", "root:pass:word", "-w", "json",
+                                 "lease", "timetolive", f"{int(LEASE):x}")
+            return json.loads(shown)["ttl"]
+        net.wait_for("some time of the lease has passed", lambda: left() < 598, PATIENCE_S)
+        moving.process.signal(signal.SIGTERM)
+        moved, equal = moving.result(), moving.result()
+        self.assertEqual((moved["leases"], moved["leased_keys"], equal["keys"]), (2, 2, len(before)))
+        self.continues(follower, before, old_revision)
+        self.assertIn(int(stores.call(follower, "lease/timetolive", {"ID": LEASE})["TTL"]), range(500, 599))
+        holder = stores.call(follower, "election/leader", {"name": coded("lock")})["kv"]
+        self.assertEqual(holder["key"], coded("lock/z"))
+
+    def test_the_snapshots_of_both_etcds_and_of_dui_are_restored_and_lead_back(self):
+        older = shutil.which("etcd") or lab.REPO / "target/etcd/usr/bin/etcd"
+        for port, program in ((21_000, older), (21_010, peers.etcd())):
+            etcd, file = self.etcd(program, port), self.stage.dir / f"{port}.db"
+            self.fill(etcd)
+            self.succeed(peers.etcdctl(), "--endpoints", etcd, "snapshot", "save", file)
+            manager, dui = self.restore(file)
+            before = entries(etcd)
+            self.continues(dui, before, revision(etcd))
+            old_revision, own = revision(dui), self.stage.dir / "dui.db"
+            self.succeed(peers.etcdctl(), "--endpoints", dui, "snapshot", "save", own)
+            manager.kill()
+        with subprocess.Popen(["cat", own], stdout=subprocess.PIPE) as pipe:
+            _, dui = self.restore("-", stdin=pipe.stdout)
+        self.continues(dui, before, old_revision)
+        self.succeed(peers.etcdctl(), "snapshot", "restore", own, "--data-dir", self.stage.dir / "etcd-21020")
+        back = self.etcd(peers.etcd(), 21_020)
+        self.assertEqual((entries(back), revision(back)), (before, old_revision))
+
+    def test_a_dead_voter_keeps_its_advertised_url_and_fails_the_health_check(self):
+        dui = Flagged(self.stage, 3, "--advertise-client-url", "http://localhost:{}")
+        leader = dui.leader()
+        asked, dead = dui.places[leader], (leader + 1) % 3
+        for place in dui.places:
+            stores.call(place, "kv/put", {"key": "YQ=="})
+        dui.members[dead].kill()
+        failed = [self.stage.binary, "members", "--addr", asked, "--state", "failed", "-o", "name"]
+        net.wait_for("the voter has failed", lambda: run(*failed).stdout, PATIENCE_S)
+        urls = {member["name"]: member["clientURLs"] for member in stores.call(asked, "cluster/member/list")["members"]}
+        self.assertEqual(urls, {f"m{number}": [f"http://localhost:{port}"] for number, port in enumerate(dui.ports)})
+        health = run(peers.etcdctl(), "--endpoints", asked, "--command-timeout=1s", "endpoint", "health", "--cluster")
+        self.assertEqual(health.returncode, 1, health.stderr)
+
+    def test_raised_limits_hold_through_a_follower_and_a_restart(self):
+        dui = Flagged(self.stage, 3, "--max-request-bytes", "10485760", "--max-txn-ops", "2000")
+        number = (dui.leader() + 1) % 3
+        follower, value = dui.places[number], b"x" * (10 * 2**20 - 100)
+        self.assertEqual(nodes.ask(follower, "PUT", "/v1/consistent/large", value)[0] // 100, 2)
+        status, text = nodes.ask(follower, "PUT", "/v1/consistent/large", value + b"x" * 101)
+        self.assertEqual((status, b"10485760" in text), (413, True), text)
+        puts = [{"request_put": {"key": coded(str(key))}} for key in range(2_001)]
+        stores.call(follower, "kv/txn", {"success": puts[1:]})
+        self.assertIn(b"too many", nodes.ask(follower, "POST", "/v3/kv/txn", json.dumps({"success": puts}))[1])
+        dui.members[number].kill()
+        dui.start(number)
+        dui.leader()
+        self.assertEqual(nodes.ask(follower, "GET", "/v1/consistent/large")[1], value)
+
+
+if __name__ == "__main__":
+    unittest.main()
