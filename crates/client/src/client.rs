@@ -146,7 +146,7 @@ impl Client {
 
     /// Sets the certificate authorities for nodes at `https://` addresses. The client accepts a
     /// node only if one of these authorities has signed the node's certificate. `pem` is the
-    /// content of a file such as `ca.pem`.
+    /// content of a file such as `ca.pem`. It can also be the node's own self-signed certificate.
     ///
     /// # Errors
     /// [`Error::BadCertificate`] if the text has no certificate.

@@ -49,12 +49,15 @@ mod retry;
 mod shared;
 mod sse;
 mod status;
+mod subject;
 mod time;
 #[cfg(feature = "tls")]
 mod trust;
 mod txn;
 mod upload;
 mod user_event;
+#[cfg(feature = "tls")]
+mod verifier;
 mod view;
 mod watch;
 mod watch_event;
@@ -95,6 +98,8 @@ pub use recover::{
 };
 pub use shared::{Ack, Entries, WriteOptions};
 pub use status::{DiskUse, MemberCounts, NodeStatus, SharedUse};
+#[doc(hidden)]
+pub use subject::common_name;
 pub use time::{parse_duration, rfc3339};
 pub use txn::{Compare, Comparison, Txn, TxnOperation, TxnOperationResult, TxnResult};
 pub use user_event::{EventList, UserEvent};

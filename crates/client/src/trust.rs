@@ -9,10 +9,11 @@ use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::version::TLS13;
+use rustls::version::{TLS12, TLS13};
 use rustls::{AlertDescription, CertificateError, ClientConfig, InvalidMessage, RootCertStore};
 
 use crate::error::Error;
+use crate::verifier::{Verifier, cause};
 
 /// The TLS settings of a client. With the default settings, the client trusts no node.
 #[derive(Clone)]
@@ -20,7 +21,7 @@ pub(crate) struct Trust(Arc<ClientConfig>);
 
 impl Default for Trust {
     fn default() -> Self {
-        Self(Arc::new(config(RootCertStore::empty())))
+        Self(Arc::new(config(RootCertStore::empty(), Vec::new())))
     }
 }
 
@@ -33,11 +34,12 @@ impl Trust {
     /// these authorities has signed the node's certificate.
     pub(crate) fn set_authorities(&mut self, text: &[u8]) -> Result<(), Error> {
         let mut roots = RootCertStore::empty();
-        for certificate in certificates(text)? {
-            let added = roots.add(certificate);
+        let given = certificates(text)?;
+        for certificate in &given {
+            let added = roots.add(certificate.clone());
             added.map_err(|why| bad(format!("one of the certificates cannot be read ({why})")))?;
         }
-        let mut config = config(roots);
+        let mut config = config(roots, given);
         config.client_auth_cert_resolver = self.0.client_auth_cert_resolver.clone();
         self.0 = Arc::new(config);
         Ok(())
@@ -54,7 +56,11 @@ impl Trust {
         })?;
         let identity = CertifiedKey::from_der(chain, key, self.0.crypto_provider());
         let identity = identity.map_err(|why| {
-            bad(format!("the certificate and the key do not match ({why}): give the two files that were made together"))
+            bad(match why {
+                rustls::Error::InconsistentKeys(_) => "the key does not match the first certificate: give the two files that were made together, with the client's own certificate first".into(),
+                rustls::Error::InvalidCertificate(why) => format!("the certificate cannot be used ({why})"),
+                why => format!("the key cannot be used ({why})"),
+            })
         })?;
         let mut config = ClientConfig::clone(&self.0);
         config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(identity));
@@ -73,11 +79,19 @@ impl fmt::Debug for Trust {
     deprecated,
     reason = "other providers are large, and ring is here anyway"
 )]
-fn config(roots: RootCertStore) -> ClientConfig {
-    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
-    let builder = builder.with_protocol_versions(&[&TLS13]);
-    let builder = builder.expect("the provider has ciphers of TLS 1.3");
-    let mut config = builder.with_root_certificates(roots).with_no_client_auth();
+fn config(roots: RootCertStore, given: Vec<CertificateDer<'static>>) -> ClientConfig {
+    let provider = Arc::new(ring::default_provider());
+    let verifier = Verifier {
+        roots,
+        given,
+        algorithms: provider.signature_verification_algorithms,
+    };
+    let builder = ClientConfig::builder_with_provider(provider);
+    let builder = builder.with_protocol_versions(&[&TLS13, &TLS12]);
+    let builder = builder.expect("the provider has ciphers of both versions");
+    let builder = builder.dangerous();
+    let builder = builder.with_custom_certificate_verifier(Arc::new(verifier));
+    let mut config = builder.with_no_client_auth();
     // Nodes do not support TLS session resumption.
     config.resumption = Resumption::disabled();
     config
@@ -154,8 +168,11 @@ fn certificate(why: &CertificateError) -> String {
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
             "the node's certificate is not valid yet: compare the clocks of both hosts".into()
         }
-        other if other.to_string().contains("CaUsedAsEndEntity") => {
-            "the node uses the certificate of an authority as its own: give the node a certificate that an authority has signed; \"dui tls self-signed\" makes both".into()
+        other if cause(other) == Some(&webpki::Error::CaUsedAsEndEntity) => {
+            "the node's certificate is self-signed or that of an authority, and this client does not have it: pass this very certificate (--ca-file or DUI_CA_FILE)".into()
+        }
+        other if cause(other) == Some(&webpki::Error::UnsupportedCertVersion) => {
+            "the node's certificate is of X.509 version 1: create one of version 3, with a subjectAltName".into()
         }
         other => format!("the node's certificate cannot be used ({other})"),
     }

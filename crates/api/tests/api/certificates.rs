@@ -66,6 +66,20 @@ impl Authority {
     }
 }
 
+/// Creates a self-signed certificate that is marked as an authority, as `openssl req -x509` does.
+/// It is valid between the two years.
+pub(crate) fn self_signed(name: &str, hosts: &[&str], [from, to]: [i32; 2]) -> Identity {
+    let key = KeyPair::generate().unwrap();
+    let mut params = params(name, hosts);
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    params.not_before = date_time_ymd(from, 1, 1);
+    params.not_after = date_time_ymd(to, 1, 1);
+    Identity {
+        certificate: pem("CERTIFICATE", params.self_signed(&key).unwrap().der()),
+        key: pem("PRIVATE KEY", key.serialized_der()),
+    }
+}
+
 /// Creates the parameters of a certificate. The certificate is valid from 1975, and
 /// does not expire soon.
 fn params(name: &str, hosts: &[&str]) -> CertificateParams {

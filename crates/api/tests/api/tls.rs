@@ -8,7 +8,7 @@ use dui_api::{App, BadTls, Port, Settings, Tls, Tokens, health_router, serve};
 use dui_client::{Client, Code, Error, WatchFilter, WriteOptions};
 use tokio::net::TcpListener;
 
-use crate::certificates::{Authority, Identity};
+use crate::certificates::{Authority, Identity, self_signed};
 use crate::nodes::{TestNode, answer, eventually};
 
 const HERE: [&str; 2] = ["127.0.0.1", "localhost"];
@@ -76,6 +76,50 @@ async fn a_client_believes_a_node_by_its_authority_and_its_name() {
     let refused = client("localhost", port, &ours).this().await.unwrap_err();
     assert!(why(refused).contains("ann.example"));
     client_here.this().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_self_signed_certificate_is_its_own_authority_for_its_names_and_dates() {
+    let ann = TestNode::start("ann", &[]).await;
+    let app = App::new(ann.node.handle(), ann.settings);
+    let port = port_of(&app).await;
+    let ask = async |node: &Identity, believed: &str, host: &str| {
+        app.use_tls(tls(node, None));
+        let client = Client::new(&format!("https://{host}:{port}")).unwrap();
+        let client = client.with_ca(believed.as_bytes()).unwrap();
+        client.this().await.map(drop).map_err(why)
+    };
+    let (now, later) = ([2_000, 3_000], [2_900, 3_000]);
+    for (name, hosts, years, host, refusal) in [
+        ("localhost", &[][..], now, "localhost", None),
+        ("127.0.0.1", &[], now, "127.0.0.1", None),
+        ("ann", &HERE, now, "127.0.0.1", None),
+        (
+            "localhost",
+            &[],
+            now,
+            "127.0.0.1",
+            Some("valid for localhost"),
+        ),
+        ("localhost", &["ann"], now, "localhost", Some("ann")),
+        ("localhost", &["::1"], now, "localhost", Some("::1")),
+        ("127.0.0.1", &["ann"], now, "127.0.0.1", Some("ann")),
+        ("localhost", &[], later, "localhost", Some("not valid yet")),
+    ] {
+        let node = self_signed(name, hosts, years);
+        match (ask(&node, &node.certificate, host).await, refusal) {
+            (Ok(()), None) => {}
+            (Err(why), Some(word)) if why.contains(word) => {}
+            other => panic!("{name} {hosts:?} as {host}: {other:?}"),
+        }
+    }
+    let [node, twin] = [(); 2].map(|()| self_signed("localhost", &[], now));
+    let refused = ask(&node, &twin.certificate, "localhost").await;
+    assert!(refused.unwrap_err().contains("--ca-file"));
+    // An authority signs common names for clients too, so such a name is not that of a host.
+    let ours = Authority::new("ours");
+    let refused = ask(&ours.sign("localhost", &[]), &ours.pem, "localhost").await;
+    assert!(refused.unwrap_err().contains("use a name"));
 }
 
 #[tokio::test]
@@ -212,6 +256,17 @@ fn files_that_cannot_be_used_are_named_with_the_reason() {
             "does not match",
         ),
         (refused(&one.certificate, ca, ca), BadTls::Key, "no key"),
+        (refused(&one.certificate, "\n", ca), BadTls::Key, "is empty"),
+        (
+            refused(&one.certificate, &one.key[..80], ca),
+            BadTls::Key,
+            "cut off",
+        ),
+        (
+            refused(&[ca, &one.certificate].concat(), &one.key, ca),
+            BadTls::Certificate,
+            "belongs to certificate 2",
+        ),
         (
             refused(&expired.certificate, &expired.key, ca),
             BadTls::Certificate,

@@ -1,8 +1,8 @@
 //! Config: the certificate of the client port, and the authorities that sign the
 //! certificates of clients.
 //!
-//! The port uses only TLS 1.3. TLS session resumption is disabled, so certificates are checked
-//! again for each connection. These checks cost little in total, because clients keep their
+//! By default, the port uses only TLS 1.3. TLS session resumption is disabled, so certificates are
+//! checked again for each connection. These checks cost little in total, because clients keep their
 //! connections open.
 
 use std::fmt;
@@ -11,14 +11,15 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dui_client::rfc3339;
 use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
-use rustls::version::TLS13;
-use rustls::{Error, RootCertStore, ServerConfig};
+use rustls::sign::SingleCertAndKey;
+use rustls::version::{TLS12, TLS13};
+use rustls::{RootCertStore, ServerConfig, SupportedProtocolVersion};
 use webpki::{EndEntityCert, KeyUsage};
 
+use super::pem::{BadTls, certificates, pair};
 use super::stream::HTTP2;
 
 /// The protocols that clients can choose. The preferred one comes first.
@@ -34,21 +35,6 @@ pub struct Tls {
     expires_at: SystemTime,
 }
 
-/// Which file cannot be used for TLS, and why. The error message never contains a part
-/// of a key.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadTls {
-    /// The file with the certificate of the node.
-    #[error("{0}")]
-    Certificate(String),
-    /// The file with the private key of the node.
-    #[error("{0}")]
-    Key(String),
-    /// The file with the authorities that sign the certificates of clients.
-    #[error("{0}")]
-    ClientCa(String),
-}
-
 impl Tls {
     /// Creates the settings from the contents of PEM files.
     ///
@@ -59,13 +45,40 @@ impl Tls {
     ///
     /// # Errors
     /// [`BadTls`], for the first file that cannot be used. An expired certificate is an error too.
-    #[expect(
-        deprecated,
-        reason = "other providers are large, and ring is here anyway"
-    )]
     pub fn new(certificate: &[u8], key: &[u8], client_ca: Option<&[u8]>) -> Result<Self, BadTls> {
-        let chain = certificates(certificate).map_err(BadTls::Certificate)?;
-        let expires_at = expiry(&chain[0]).map_err(|why| {
+        Self::with_versions(certificate, key, client_ca, &[&TLS13])
+    }
+
+    /// The same as [`Tls::new`], but clients can also use TLS 1.2.
+    ///
+    /// # Errors
+    /// See [`Tls::new`].
+    pub fn allowing_tls12(
+        certificate: &[u8],
+        key: &[u8],
+        client_ca: Option<&[u8]>,
+    ) -> Result<Self, BadTls> {
+        Self::with_versions(certificate, key, client_ca, &[&TLS13, &TLS12])
+    }
+
+    /// Checks that a PEM file with certificates and a PEM file with a key can be used together, by
+    /// a node or by a client. The dates are not checked.
+    ///
+    /// # Errors
+    /// [`BadTls`], for the file that is wrong.
+    pub fn check_pair(certificate: &[u8], key: &[u8]) -> Result<(), BadTls> {
+        pair(certificate, key, &provider()).map(drop)
+    }
+
+    fn with_versions(
+        certificate: &[u8],
+        key: &[u8],
+        client_ca: Option<&[u8]>,
+        versions: &[&'static SupportedProtocolVersion],
+    ) -> Result<Self, BadTls> {
+        let provider = Arc::new(provider());
+        let pair = pair(certificate, key, &provider)?;
+        let expires_at = expiry(&pair.cert[0]).map_err(|why| {
             BadTls::Certificate(format!("its first certificate cannot be read ({why})"))
         })?;
         if expires_at < SystemTime::now() {
@@ -74,29 +87,16 @@ impl Tls {
             let why = format!("the certificate expired on {since}: renew it");
             return Err(BadTls::Certificate(why));
         }
-        // Do not show the error, because it might contain a part of the key.
-        let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| {
-            let why = "it has no key: expected PEM text that begins with BEGIN PRIVATE KEY, without a password";
-            BadTls::Key(why.into())
-        })?;
-        let provider = Arc::new(ring::default_provider());
         let builder = ServerConfig::builder_with_provider(provider.clone());
-        let builder = builder.with_protocol_versions(&[&TLS13]);
-        let builder = builder.expect("the provider has ciphers of TLS 1.3");
+        let builder = builder.with_protocol_versions(versions);
+        let builder = builder.expect("the provider has ciphers of both versions");
         let clients = client_ca.map(|text| verifier(text, provider));
         let clients = clients.transpose().map_err(BadTls::ClientCa)?;
         let builder = match &clients {
             None => builder.with_no_client_auth(),
             Some(verifier) => builder.with_client_cert_verifier(verifier.clone()),
         };
-        let mut config = builder.with_single_cert(chain, key).map_err(|why| {
-            BadTls::Key(match why {
-                Error::InconsistentKeys(_) => {
-                    "the key does not match the certificate: pass the two files that were made together".into()
-                }
-                why => format!("the key cannot be used ({why}): create an ECDSA, Ed25519 or RSA key"),
-            })
-        })?;
+        let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(pair)));
         config.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).into();
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
@@ -135,15 +135,12 @@ impl fmt::Debug for Tls {
     }
 }
 
-/// Reads the certificates in a PEM text. There must be at least one.
-fn certificates(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
-    let all = CertificateDer::pem_slice_iter(text).collect::<Result<Vec<_>, _>>();
-    match all {
-        Ok(all) if !all.is_empty() => Ok(all),
-        _ => Err(
-            "it has no certificate: expected PEM text that begins with BEGIN CERTIFICATE".into(),
-        ),
-    }
+#[expect(
+    deprecated,
+    reason = "other providers are large, and ring is here anyway"
+)]
+fn provider() -> CryptoProvider {
+    ring::default_provider()
 }
 
 /// Creates the verifier for client certificates, from the CA certificates in a PEM
