@@ -189,7 +189,9 @@ fn admit(app: &App, call: Option<&Call>, request: &mut Request) -> Result<Passed
     let client = match checked {
         Ok(client) => client,
         Err(refusal) => {
-            app.failures().note(&refusal, peer(request));
+            let connection = request.extensions().get::<Connection>();
+            let name = connection.and_then(|connection| connection.certificate.as_deref());
+            app.failures().note_with(&refusal, peer(request), name);
             // The rate limit also applies to refused requests from other hosts. Such requests
             // are counted by IP address.
             let stranger = peer(request).filter(|ip| !ip.is_loopback());

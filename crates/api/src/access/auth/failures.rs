@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use dui_client::Code;
 
-use crate::exchange::refusal::Refusal;
+use crate::exchange::refusal::{Refusal, short};
 use crate::log_limit::LogLimit;
 
 /// The failure code for an invalid certificate. A connection with such a certificate is
@@ -34,39 +34,47 @@ pub(crate) struct Failures([Reason; 5]);
 #[derive(Debug, Default)]
 struct Reason {
     count: AtomicU64,
-    log: LogLimit<Option<IpAddr>>,
+    /// A source is an address, with the name of its certificate if the node does not know that name.
+    log: LogLimit<(Option<IpAddr>, Option<String>)>,
 }
 
 impl Failures {
     /// Counts this refusal if its cause is a missing or invalid token, or an unknown certificate.
     /// Logs only some of these failures.
     pub(crate) fn note(&self, refusal: &Refusal, client: Option<IpAddr>) {
-        self.count(&refusal.problem().code, client, None);
+        self.note_with(refusal, client, None);
+    }
+
+    /// The same as [`Self::note`], for a client whose certificate has this name. The log shows the
+    /// name if it is the cause of the refusal.
+    pub(crate) fn note_with(&self, refusal: &Refusal, client: Option<IpAddr>, name: Option<&str>) {
+        let name = name.filter(|_| refusal.problem().is(Code::UnknownCertificate));
+        self.count(&refusal.problem().code, client, name.map(short), None);
     }
 
     /// Counts a failed login to etcd's API. A login fails if the token is wrong, or if
     /// the user name is not the name of the token. Logs only some of these failures.
     pub(crate) fn note_login(&self, client: Option<IpAddr>) {
-        self.count(Code::WrongToken.as_str(), client, None);
+        self.count(Code::WrongToken.as_str(), client, None, None);
     }
 
     /// Counts a connection whose client certificate is not valid. Logs only some of
     /// these failures.
     pub(crate) fn note_certificate(&self, client: IpAddr, why: &impl Display) {
         let (client, why) = (client.to_canonical(), why.to_string());
-        self.count(BAD_CERTIFICATE, Some(client), Some(&why));
+        self.count(BAD_CERTIFICATE, Some(client), None, Some(&why));
     }
 
-    fn count(&self, code: &str, client: Option<IpAddr>, why: Option<&str>) {
+    fn count(&self, code: &str, client: Option<IpAddr>, name: Option<String>, why: Option<&str>) {
         let mut reasons = REASONS.into_iter().zip(&self.0);
         let Some((code, reason)) = reasons.find(|(known, _)| *known == code) else {
             return;
         };
         reason.count.fetch_add(1, Ordering::Relaxed);
-        if let Some(times) = reason.log.note(Instant::now(), client) {
+        if let Some(times) = reason.log.note(Instant::now(), (client, name.clone())) {
             tracing::warn!(
                 target: "dui", event = "auth_failed", reason = code,
-                address = client.map(display), why, times,
+                address = client.map(display), certificate = name.as_deref(), why, times,
             );
         }
     }

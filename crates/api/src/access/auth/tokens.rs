@@ -7,7 +7,8 @@
 //! fast hash function is safe.
 //!
 //! A line such as `read:grafana:cert` gives access to clients whose certificate has the name
-//! `grafana`. So the same file controls access by token and access by certificate.
+//! `grafana`. So the same file controls access by token and access by certificate. The line
+//! `read:*:cert` is for all certificates that have no line of their own.
 
 use std::fmt;
 use std::str::FromStr;
@@ -22,6 +23,10 @@ use super::role::{Role, UnknownRole};
 /// request is compared with all stored tokens.
 const TOKENS_MAX: usize = 1_000;
 const NAME_BYTES_MAX: usize = 64;
+/// A common name has at most 64 characters, and a DNS name 253 bytes.
+const CERTIFICATE_NAME_BYTES_MAX: usize = 256;
+/// The name that stands for every certificate.
+const EVERY: &str = "*";
 
 /// The tokens in a token file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,7 +76,9 @@ pub enum BadToken {
     #[error(transparent)]
     Role(#[from] UnknownRole),
     /// The second part of `role:name:hash` is not a valid name.
-    #[error("the name must have 1 to {NAME_BYTES_MAX} letters, digits, '.', '_' and '-'")]
+    #[error(
+        "the name must have 1 to {NAME_BYTES_MAX} letters, digits, '.', '_' and '-'; only the name of a certificate can have other characters"
+    )]
     Name,
     /// The third part of `role:name:hash` is not a valid hash.
     #[error(
@@ -151,10 +158,18 @@ impl Tokens {
         found
     }
 
-    /// Finds the token file entry for a certificate with this name.
+    /// Finds the token file entry for a certificate with this name. An entry that is made from the
+    /// line for every certificate has the certificate's own name, for the log and the limits.
     pub(super) fn find_certificate(&self, name: &str) -> Option<Arc<Token>> {
-        let mut certificates = self.certificates();
-        certificates.find(|line| line.name() == name).cloned()
+        let line = |name| self.certificates().find(|line| line.name() == name);
+        if let Some(own) = line(name) {
+            return Some(own.clone());
+        }
+        let mut token = Token::clone(line(EVERY)?);
+        if !name.is_empty() {
+            token.name = name.into();
+        }
+        Some(Arc::new(token))
     }
 
     /// Whether clients can present a certificate instead of a token.
@@ -169,7 +184,10 @@ impl Tokens {
 
     /// Whether this list contains `token`, with the same role and name.
     pub(super) fn contain(&self, token: &Token) -> bool {
-        self.0.iter().any(|valid| **valid == *token)
+        match token.proof {
+            Proof::Hash(_) => self.0.iter().any(|valid| **valid == *token),
+            Proof::Certificate => self.find_certificate(&token.name).as_deref() == Some(token),
+        }
     }
 }
 
@@ -184,10 +202,11 @@ impl Token {
     }
 
     /// Creates a token file entry that gives access to clients whose certificate has this name.
+    /// The name `*` stands for every certificate that has no entry of its own.
     ///
     /// # Errors Returns [`BadToken::Name`] if the name is not valid.
     pub fn certificate(role: Role, name: &str) -> Result<Self, BadToken> {
-        let name = checked(name)?;
+        let name = checked_for_certificate(name)?;
         let proof = Proof::Certificate;
         Ok(Self { role, name, proof })
     }
@@ -222,6 +241,12 @@ impl FromStr for Token {
     type Err = BadToken;
 
     fn from_str(line: &str) -> Result<Self, BadToken> {
+        // The name of a certificate can contain colons.
+        if let Some((before, CERTIFICATE)) = line.rsplit_once(':')
+            && let Some((role, name)) = before.split_once(':')
+        {
+            return Self::certificate(role.parse()?, name);
+        }
         let parts: Vec<&str> = line.split(':').collect();
         let [role, name, proof] = parts[..] else {
             return Err(BadToken::Parts);
@@ -229,10 +254,7 @@ impl FromStr for Token {
         Ok(Self {
             role: role.parse()?,
             name: checked(name)?,
-            proof: match proof {
-                CERTIFICATE => Proof::Certificate,
-                digits => Proof::Hash(decoded(digits).ok_or(BadToken::Hash)?),
-            },
+            proof: Proof::Hash(decoded(proof).ok_or(BadToken::Hash)?),
         })
     }
 }
@@ -243,6 +265,15 @@ fn checked(name: &str) -> Result<Arc<str>, BadToken> {
         Ok(name.into())
     } else {
         Err(BadToken::Name)
+    }
+}
+
+/// An authority chooses the name of a certificate, so it can be any text that fits into a line.
+fn checked_for_certificate(name: &str) -> Result<Arc<str>, BadToken> {
+    let fits = (1..=CERTIFICATE_NAME_BYTES_MAX).contains(&name.len()) && name.trim() == name;
+    match fits && !name.contains(|c: char| c.is_control() || c == '#') {
+        true => Ok(name.into()),
+        false => Err(BadToken::Name),
     }
 }
 
@@ -323,6 +354,46 @@ mod tests {
         let token = Token::new(Role::Read, "ann", "abc").unwrap().to_string();
         let token = Tokens::parse(&token).unwrap();
         assert!(token.find_certificate("ann").is_none() && !token.take_certificates());
+    }
+
+    #[test]
+    fn the_name_of_a_certificate_is_any_text_and_matches_only_itself() {
+        for name in [
+            "system:etcd-client",
+            "Ann B",
+            "ann@example.org",
+            "*.example",
+            "grün:cert",
+        ] {
+            let line = format!("write:{name}:cert");
+            let tokens = Tokens::parse(&format!("{line} # a comment")).unwrap();
+            assert_eq!(tokens.find_certificate(name).unwrap().to_string(), line);
+            assert_eq!(tokens.find_certificate("ann.example"), None);
+        }
+        for name in ["", " ann", "a\nb", "a#b", &"n".repeat(257)] {
+            assert_eq!(Token::certificate(Role::Read, name), Err(BadToken::Name));
+        }
+    }
+
+    #[test]
+    fn the_line_for_every_certificate_counts_where_no_line_has_the_name() {
+        let tokens = |text| Tokens::parse(text).unwrap();
+        let both = tokens("write:*:cert\nread:grafana:cert");
+        let line = |name| both.find_certificate(name).unwrap().to_string();
+        assert_eq!(line("grafana"), "read:grafana:cert");
+        assert_eq!(line("system:ann"), "write:system:ann:cert");
+        assert_eq!(line(""), "write:*:cert");
+        assert_eq!(both.find("*"), None);
+
+        let ann = both.find_certificate("ann").unwrap();
+        assert!(both.contain(&ann) && tokens("write:ann:cert").contain(&ann));
+        for revoked in [
+            "read:*:cert",
+            "write:bo:cert",
+            "write:*:cert\nread:ann:cert",
+        ] {
+            assert!(!tokens(revoked).contain(&ann), "{revoked}");
+        }
     }
 
     #[test]
