@@ -104,7 +104,18 @@ fn read_if_changed(path: &Path, last: Option<Look>) -> io::Result<Option<(Look, 
     }
     let mut bytes = Vec::new();
     dui_disk::limited(fs::File::open(path)?, FILE_BYTES_MAX).read_to_end(&mut bytes)?;
-    Ok(Some((look, String::from_utf8_lossy(&bytes).into_owned())))
+    Ok(Some((look, decode(&bytes))))
+}
+
+/// Decodes UTF-8, or the UTF-16 that Windows PowerShell writes when it redirects output.
+fn decode(bytes: &[u8]) -> String {
+    let unit = match bytes {
+        [0xff, 0xfe, ..] | [1..0x80, 0, ..] => u16::from_le_bytes,
+        [0xfe, 0xff, ..] | [0, 1..0x80, ..] => u16::from_be_bytes,
+        _ => return String::from_utf8_lossy(bytes).into_owned(),
+    };
+    let units: Vec<u16> = bytes.as_chunks().0.iter().copied().map(unit).collect();
+    String::from_utf16_lossy(&units)
 }
 
 /// Reads the addresses in this text. Also returns an error for the first invalid line.
@@ -178,8 +189,13 @@ mod tests {
 
     #[test]
     fn a_file_from_windows_is_read() {
-        let (addresses, junk) = parse("\u{feff}10.0.0.1\r\n10.0.0.2\r\n", &reach());
-        assert_eq!((addresses.len(), junk), (2, None));
+        let text = "\u{feff}10.0.0.1\r\n10.0.0.2\r\n";
+        let wide = |order: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(order).collect();
+        let saved: [Vec<u8>; 3] = [text.into(), wide(u16::to_le_bytes), wide(u16::to_be_bytes)];
+        for bytes in saved {
+            let (addresses, junk) = parse(&decode(&bytes), &reach());
+            assert_eq!((addresses.len(), junk), (2, None));
+        }
     }
 
     #[test]
