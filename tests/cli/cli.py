@@ -76,7 +76,7 @@ BEFORE = {
 # Each command is also typed with a flag that it does not have.
 WRONG = [
     "", "membres", "run --role boss", "run --leave-timeout 8", "run --bind 10.9.9.9", "run --key-file missing.key",
-    "up --nodes 51", "members -o yaml", "members --state dead", "members --addr nowhere",
+    "up --nodes 51", "members -o yaml", "members --state dead", "members --addr localhost/v1",
     "members --addr 127.0.0.1:1", "members --token-file missing.token", "members --context missing", "why nobody",
     "leader move nobody", "managers demote nobody", "watch --parallel 2", "put config/limit",
     "put config/limit ten --ttl 5", "put config/limit ten --ack 9 --timeout 100ms", "get missing",

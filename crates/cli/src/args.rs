@@ -141,9 +141,9 @@ pub(crate) enum Command {
     /// Lists shared entries.
     #[command(alias = "ls")]
     List(ListArgs),
-    /// Prints shared entries as lines of JSON, for `dui import`.
+    /// Prints entries as lines of JSON, for `dui import`.
     Export(ExportArgs),
-    /// Writes the shared entries from the output of `dui export`.
+    /// Writes the entries that dui, etcd or Consul has exported.
     Import(ImportArgs),
     /// Runs several operations on consistent entries atomically.
     ///
@@ -154,9 +154,10 @@ pub(crate) enum Command {
     /// conditions. The second part has the operations that run if all conditions are true. The
     /// third part has the operations that run if a condition is false. A condition compares the
     /// version, create revision, mod revision, value or lease of a key, as in `mod("a") = "7"`. A
-    /// key that does not exist has version 0. Operations are `put KEY VALUE`, `get KEY` and
-    /// `del KEY`, with `--lease=ID` or `--prefix`. `etcdctl txn` reads the same format. You can
-    /// also write the transaction as JSON, in the form of the HTTP API.
+    /// key that does not exist has version 0. Operations are `put KEY VALUE`, `get KEY [END]` and
+    /// `del KEY [END]`, with the flags of `etcdctl`, such as `--lease=ID` and `--prefix`.
+    /// `etcdctl txn` reads the same format. You can also write the transaction as JSON, in the form
+    /// of the HTTP API.
     ///
     /// Exit code 1 means that a condition was false.
     Txn(TxnArgs),

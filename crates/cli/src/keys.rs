@@ -10,24 +10,24 @@
 //! causes a warning.
 
 use std::fs::{File, Metadata};
-use std::io::{ErrorKind, Read};
+use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use dui_node::core::Keyring;
-use dui_node::limited;
 use nix::sys::prctl;
 use nix::unistd::Uid;
 use zeroize::Zeroizing;
 
 use crate::access::{create, foreign_owner, others_write, permissions, unreadable};
+use crate::text_file;
 
 const KEY_BYTES: usize = 32;
 /// The maximum number of bytes that are read from a key file. A real key file is much smaller. The
 /// limit is needed because the user might pass the path of a large file by mistake.
-const FILE_BYTES_MAX: usize = 64 * 1024;
+const FILE_BYTES_MAX: u64 = 64 * 1024;
 
 /// The result of reading a key file. `Ok` contains the keys, and a warning if another user owns the
 /// file or can read it. `Err` says what is wrong, and includes the path, the line number and the
@@ -50,12 +50,6 @@ pub(crate) fn read(path: &Path) -> KeyFile {
             "there is no key file {place}: copy the key file of another node, or make the first \
              one with \"dui keys generate --out {place}\""
         ),
-        // The file might be in UTF-16. PowerShell uses that encoding when it redirects output to a
-        // file.
-        ErrorKind::InvalidData => format!(
-            "the key file {place} is not UTF-8 text: save it as UTF-8, or make a key with \"dui \
-             keys generate\""
-        ),
         _ => format!(
             "cannot read the key file {place}: {}",
             unreadable(path, &error)
@@ -63,12 +57,7 @@ pub(crate) fn read(path: &Path) -> KeyFile {
     };
     let file = File::open(path).map_err(failed)?;
     let warning = judge(path, &file.metadata().map_err(failed)?)?;
-    // Reserve enough capacity, so that the string is never reallocated. A reallocation would leave
-    // a copy of the keys in memory.
-    let mut text = Zeroizing::new(String::with_capacity(2 * FILE_BYTES_MAX));
-    limited(file, FILE_BYTES_MAX as u64)
-        .read_to_string(&mut text)
-        .map_err(failed)?;
+    let text = text_file::read(file, FILE_BYTES_MAX).map_err(failed)?;
     let keys =
         Keyring::parse(&text).map_err(|(line, problem)| format!("{place}:{line}: {problem}"))?;
     Ok((keys, warning))
@@ -172,7 +161,12 @@ mod tests {
     #[test]
     fn a_large_file_is_refused_and_not_read_without_its_last_key() {
         let key = || generate(None).unwrap().unwrap();
-        let text = format!("{}#{}\n{}", *key(), "x".repeat(FILE_BYTES_MAX), *key());
+        let text = format!(
+            "{}#{}\n{}",
+            *key(),
+            "x".repeat(FILE_BYTES_MAX as usize),
+            *key()
+        );
         let (_keep, path) = written(&text, 0o600);
         let refusal = read(&path).unwrap_err();
         assert!(refusal.contains("larger than 64 KiB"), "{refusal}");
@@ -219,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_from_windows_is_read_and_utf_16_is_named() {
+    fn a_key_from_windows_is_read() {
         let key = generate(None).unwrap().unwrap();
         let marked = format!("\u{feff}{}\r\n", key.trim());
         assert_eq!(
@@ -229,7 +223,6 @@ mod tests {
         let wide: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
         let (_keep, path) = written("", 0o600);
         std::fs::write(&path, wide).unwrap();
-        let refusal = read(&path).unwrap_err();
-        assert!(refusal.contains("UTF-8"), "{refusal}");
+        assert_eq!(read(&path).unwrap().0, Keyring::parse(&key).unwrap());
     }
 }

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::read_to_string;
-use std::net::{Ipv4Addr, TcpStream};
+use std::net::{Ipv4Addr, Ipv6Addr, TcpStream};
 use std::time::Duration;
 
 use crate::stderr;
@@ -26,7 +26,32 @@ pub(crate) fn usual() -> String {
 
 /// The address of the health port of the local node.
 pub(crate) fn health() -> String {
-    address(port("DUI_HEALTH_PORT", 8888))
+    address(health_port())
+}
+
+/// Completes an address that a user has given with the default client port.
+pub(crate) fn client(given: &str) -> String {
+    with_port(given, client_port())
+}
+
+/// Completes an address that a user has given with the default health port.
+pub(crate) fn health_at(given: &str) -> String {
+    with_port(given, health_port())
+}
+
+/// Appends `port` if the address is only a host, with or without a scheme.
+fn with_port(given: &str, port: u16) -> String {
+    let (scheme, host) = given.split_at(given.find("://").map_or(0, |at| at + 3));
+    let host = host.trim_end_matches('/');
+    if host.parse::<Ipv6Addr>().is_ok() {
+        return format!("{scheme}[{host}]:{port}");
+    }
+    // A number is a port whose host is missing.
+    let is_name = !host.contains([':', '/']) && !host.bytes().all(|byte| byte.is_ascii_digit());
+    match is_name || host.ends_with(']') {
+        true => format!("{scheme}{host}:{port}"),
+        false => given.into(),
+    }
 }
 
 /// The address of a node on this host. If nothing listens on the default port, returns
@@ -54,6 +79,10 @@ pub(crate) fn all() -> Vec<String> {
 
 fn address(port: u16) -> String {
     format!("http://{}:{port}", Ipv4Addr::LOCALHOST)
+}
+
+fn health_port() -> u16 {
+    port("DUI_HEALTH_PORT", 8888)
 }
 
 fn client_port() -> u16 {
@@ -103,6 +132,21 @@ mod tests {
     use std::net::{TcpListener, UdpSocket};
 
     use super::*;
+
+    #[test]
+    fn an_address_without_a_port_gets_the_default() {
+        for (given, whole) in [
+            ("10.0.0.7", "10.0.0.7:7777"),
+            ("https://a.example/", "https://a.example:7777"),
+            ("fd00::7", "[fd00::7]:7777"),
+            ("http://[::1]", "http://[::1]:7777"),
+        ] {
+            assert_eq!(with_port(given, 7777), whole);
+        }
+        for kept in ["a:1", "http://[::1]:1/", "a/v1", "7778", ""] {
+            assert_eq!(with_port(kept, 7777), kept);
+        }
+    }
 
     #[test]
     fn listeners_are_told_from_connections_and_addresses_of_other_hosts() {

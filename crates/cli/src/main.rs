@@ -48,6 +48,7 @@ mod supervisor;
 mod table;
 mod tenure;
 mod text;
+mod text_file;
 mod time;
 mod tls_files;
 mod token;

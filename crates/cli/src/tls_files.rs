@@ -7,30 +7,46 @@
 //! configuration.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+use std::str::FromStr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dui_api::{App, BadTls, Tls};
 use dui_client::rfc3339;
-use dui_node::limited;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use zeroize::Zeroizing;
 
 use crate::access::{others_write, permissions, unreadable, warn_of_owner};
 use crate::file_version::FileVersion;
-use crate::keys;
 use crate::settings::Settings;
 use crate::signals::Signals;
+use crate::{keys, text_file};
 
 /// How often the node checks the TLS files for changes.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// The node logs a warning when its certificate expires within this time.
 const REMINDER: Duration = Duration::from_secs(7 * 86_400);
-/// The maximum number of bytes that are read from a TLS file. A bundle of all public certificate
-/// authorities has about 256 KiB.
-const FILE_BYTES_MAX: u64 = 4 << 20;
+
+/// The value of `--tls-min-version`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum MinVersion {
+    Tls12,
+    Tls13,
+}
+
+impl FromStr for MinVersion {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text {
+            "1.2" | "TLS1.2" => Ok(Self::Tls12),
+            "1.3" | "TLS1.3" => Ok(Self::Tls13),
+            _ => Err(format!("expected 1.2 or 1.3, got '{text}'")),
+        }
+    }
+}
 
 /// The TLS files of a node.
 pub(crate) struct TlsFiles {
@@ -48,6 +64,7 @@ struct Paths {
     certificate: PathBuf,
     key: PathBuf,
     client_ca: Option<PathBuf>,
+    min_version: MinVersion,
 }
 
 /// For each file, its version or the error from reading its metadata.
@@ -59,6 +76,8 @@ impl TlsFiles {
     /// # Errors
     /// If a file cannot be used. The message gives the file and the reason.
     pub(crate) async fn open(settings: &Settings) -> Result<Option<(Self, Tls)>, String> {
+        let min_version = settings.tls_min_version.value.to_string().parse();
+        let min_version = min_version.map_err(|why| format!("--tls-min-version: {why}"))?;
         let certificate = settings.tls_cert.value.clone();
         let key = settings.tls_key.value.clone();
         let (Some(certificate), Some(key)) = (certificate, key) else {
@@ -69,6 +88,7 @@ impl TlsFiles {
             certificate,
             key,
             client_ca: settings.client_ca.value.clone(),
+            min_version,
         };
         let (read, tls) = elsewhere(&paths, Paths::read).await?;
         let tls = tls?;
@@ -173,7 +193,11 @@ impl Paths {
         let (certificate, key) = (text(&self.certificate)?, text(&self.key)?);
         warn_if_open(&self.key)?;
         let client_ca = self.client_ca.as_deref().map(text).transpose()?;
-        let tls = Tls::new(&certificate, &key, client_ca.as_ref().map(|it| &it[..]));
+        let new = match self.min_version {
+            MinVersion::Tls12 => Tls::allowing_tls12,
+            MinVersion::Tls13 => Tls::new,
+        };
+        let tls = new(&certificate, &key, client_ca.as_ref().map(|it| &it[..]));
         tls.map_err(|bad| {
             let path = match bad {
                 BadTls::Certificate(_) => &self.certificate,
@@ -198,14 +222,7 @@ fn text(path: &Path) -> Result<Zeroizing<Vec<u8>>, String> {
         ));
     }
     warn_of_owner(path, &found);
-    // Reserve space for the whole file, so that the buffer is never reallocated. A reallocation
-    // would leave a copy of the key in memory.
-    let bytes = usize::try_from(found.len().min(FILE_BYTES_MAX)).unwrap_or_default();
-    let mut text = Zeroizing::new(Vec::with_capacity(bytes + 1));
-    limited(file, FILE_BYTES_MAX)
-        .read_to_end(&mut text)
-        .map_err(failed)?;
-    Ok(text)
+    text_file::read_pem(file).map_err(failed)
 }
 
 /// Logs a warning if every user of this machine can read the private key file.

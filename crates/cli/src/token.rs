@@ -6,17 +6,16 @@
 //! in it.
 
 use std::fs::File;
-use std::io::Read;
 use std::path::Path;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use dui_api::{Role, Token};
-use dui_node::limited;
 use zeroize::Zeroizing;
 
 use crate::access::{create, unreadable};
 use crate::failure::Failure;
+use crate::text_file;
 
 const TOKEN_BYTES: usize = 32;
 /// The maximum number of bytes that are read from a token file. The limit exists because the user
@@ -63,18 +62,14 @@ pub(crate) fn read(path: &Path) -> Result<Option<Secret>, Failure> {
         let (place, why) = (path.display(), unreadable(path, &error));
         Failure::usage(format!("cannot read the token file {place}: {why}"))
     };
-    let mut text = Secret::default();
     let file = File::open(path).map_err(failed)?;
-    limited(file, FILE_BYTES_MAX)
-        .read_to_string(&mut text)
-        .map_err(failed)?;
+    let text = text_file::read(file, FILE_BYTES_MAX).map_err(failed)?;
     Ok(token(&text).map(|token| Secret::new(token.to_owned())))
 }
 
 /// Returns the first line that is a token. Other lines are skipped, because the file may contain
 /// the whole output of `dui token generate`.
 fn token(text: &str) -> Option<&str> {
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     text.lines()
         .map(|line| line.split('#').next().unwrap_or_default().trim())
         .find(|line| !line.is_empty() && !line.contains(':'))
@@ -132,6 +127,8 @@ mod tests {
         let secret = of_file(&path).unwrap();
         let known = Token::new(Role::Admin, "ops", &secret).unwrap();
         assert_eq!(known.to_string(), line.trim_end());
+        std::fs::write(&path, text_file::tests::of_powershell(&secret)).unwrap();
+        assert_eq!(of_file(&path).unwrap(), secret);
         let again = generate(Role::Admin, "ops", Some(&path)).unwrap_err();
         assert!(again.text.contains("left as it is"), "{}", again.text);
     }

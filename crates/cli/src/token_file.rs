@@ -5,18 +5,18 @@
 //! clients until the node has read a valid file.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use dui_api::{App, Tokens};
-use dui_node::limited;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use crate::access::{others_write, permissions, unreadable, warn_of_owner};
 use crate::file_version::FileVersion;
 use crate::signals::Signals;
+use crate::text_file;
 
 /// How often the node checks the token file for changes.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
@@ -141,10 +141,7 @@ fn read(path: &Path) -> Result<Tokens, String> {
         ));
     }
     warn_of_owner(path, &found);
-    let mut text = String::new();
-    limited(file, FILE_BYTES_MAX)
-        .read_to_string(&mut text)
-        .map_err(failed)?;
+    let text = text_file::read(file, FILE_BYTES_MAX).map_err(failed)?;
     Tokens::parse(&text).map_err(|bad| format!("{place}:{}: {}", bad.line, bad.why))
 }
 
@@ -155,7 +152,6 @@ fn failed(path: &Path, error: &io::Error) -> String {
             "there is no token file {place}: create it with the first line that \"dui token \
              generate\" prints"
         ),
-        ErrorKind::InvalidData => format!("the token file {place} is not UTF-8 text"),
         _ => format!(
             "cannot read the token file {place}: {}",
             unreadable(path, error)

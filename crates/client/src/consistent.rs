@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use hyper::Method;
 use hyper::header::{CONTENT_TYPE, IF_MATCH, IF_NONE_MATCH};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::client::{Call, Client, MARGIN};
@@ -191,6 +192,16 @@ impl Client {
             .with(CONTENT_TYPE, "application/json")
             .body(body);
         self.write_once(call).await
+    }
+
+    /// Executes a transaction in the form of etcd's JSON gateway, which can express more than
+    /// [`Txn`]. The client sends it to another node only if no node has executed it.
+    pub async fn etcd_txn<T: DeserializeOwned>(&self, txn: &impl Serialize) -> Result<T, Error> {
+        let body = serde_json::to_vec(txn).unwrap_or_default();
+        let call = Call::new(Method::POST, "/v3/kv/txn")
+            .with(CONTENT_TYPE, "application/json")
+            .body(body);
+        self.json(call, self.consistent_timeout()).await
     }
 
     /// Deletes the history before `revision`, to free memory. By default, the cluster also deletes

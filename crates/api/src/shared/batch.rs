@@ -214,7 +214,9 @@ fn plan(operation: Operation) -> Result<Plan, Refusal> {
             _ => return bad("a put must have either value or value_base64"),
         };
         if value.len() > VALUE_BYTES_MAX {
-            let detail = format!("a value can have at most {VALUE_BYTES_MAX} bytes");
+            let bytes = value.len();
+            let detail =
+                format!("a value can have at most {VALUE_BYTES_MAX} bytes, this one has {bytes}");
             return Err(Refusal::new(Code::BodyTooLarge, detail));
         }
         let ttl = ttl_ms.map(Duration::from_millis);

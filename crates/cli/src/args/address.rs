@@ -14,8 +14,8 @@ const HEADING: &str = "Which node to ask";
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Address {
     /// Address of the client port of the node. You can pass several addresses, separated by commas.
-    /// The command uses the first node that answers [default: http://127.0.0.1:7777, or else
-    /// another node on this host].
+    /// The command uses the first node that answers. An address without a port has the port 7777
+    /// [default: http://127.0.0.1:7777, or else another node on this host].
     #[arg(
         long,
         env = "DUI_ADDR",

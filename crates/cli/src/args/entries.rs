@@ -33,7 +33,7 @@ pub(crate) struct PutArgs {
     /// Value of the entry, at most 1 MiB. "-" reads it from stdin.
     #[arg(allow_hyphen_values = true, required_unless_present = "file")]
     pub(crate) value: Option<String>,
-    /// Reads the value from a file.
+    /// Reads the value from a file. "-" reads it from stdin.
     #[arg(long, value_name = "FILE", conflicts_with = "value")]
     pub(crate) file: Option<PathBuf>,
     /// Type of the value, such as application/json. It is stored with the value.
@@ -122,17 +122,24 @@ pub(crate) struct ExportArgs {
     /// Prints only entries whose keys begin with this text.
     #[arg(default_value = "", hide_default_value = true)]
     pub(crate) prefix: String,
+    /// Prints consistent entries, as they are at one revision.
+    #[arg(long)]
+    pub(crate) consistent: bool,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct ImportArgs {
     #[command(flatten)]
     pub(crate) ask: Ask,
-    /// File with the output of `dui export`. "-" reads it from stdin.
+    /// File with the output of `dui export`, `etcdctl get -w json` or `consul kv export`. "-" reads
+    /// it from stdin.
     pub(crate) file: PathBuf,
     /// Starts the import at this line number. Use this flag to continue after an error.
     #[arg(long, value_name = "LINE", default_value_t = 1)]
     pub(crate) from: u64,
+    /// Writes consistent entries. An entry with a ttl gets a lease.
+    #[arg(long, conflicts_with_all = ["ack", "timeout"])]
+    pub(crate) consistent: bool,
     #[command(flatten)]
     pub(crate) durability: Durability,
 }

@@ -75,7 +75,7 @@ pub(crate) async fn forget(args: ForgetArgs) -> Result<(), Failure> {
 /// Checks a node at its health port.
 pub(crate) async fn health(args: HealthArgs) -> Result<(), Failure> {
     let given = args.addr.filter(|address| !address.is_empty());
-    let client = Client::new(&given.unwrap_or_else(local::health))?;
+    let client = Client::new(&given.map_or_else(local::health, |it| local::health_at(&it)))?;
     let (probe, answer) = if args.ready {
         (Probe::Ready, "ready")
     } else {

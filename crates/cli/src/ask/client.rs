@@ -1,21 +1,22 @@
 //! Client: connects a command to its node, and reads the input of the command.
 
 use std::ffi::OsString;
+use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use dui_client::{Client, Error, SelfInfo};
-use dui_node::limited;
+use dui_api::{BadTls, Tls};
+use dui_client::{Client, SelfInfo};
 use zeroize::Zeroizing;
 
 use crate::access::unreadable;
 use crate::args::{Address, Ask};
 use crate::context::chosen;
 use crate::failure::Failure;
-use crate::local;
 use crate::token::{self, Secret};
+use crate::{local, text_file};
 
 /// How long a command waits for each node when it searches for nodes on this host. Slower nodes are
 /// ignored.
@@ -45,7 +46,7 @@ impl Target {
         let mut token = token.transpose()?;
         let mut at = ask.address.clone();
         if let Some(context) = context {
-            addresses = context.addr;
+            addresses = context.addr.iter().map(|it| local::client(it)).collect();
             for (given, kept) in [
                 (&mut at.ca_file, context.ca_file),
                 (&mut at.client_cert, context.client_cert),
@@ -171,7 +172,7 @@ pub(crate) fn client_at(
 pub(crate) fn given(at: &Address) -> Vec<String> {
     let given = at.addr.iter().map(|address| address.trim());
     let given = given.filter(|address| !address.is_empty());
-    given.map(str::to_owned).collect()
+    given.map(local::client).collect()
 }
 
 /// Configures `client` with the TLS files in `at`. An empty path counts as not set, because it can
@@ -188,8 +189,14 @@ fn with_tls(mut client: Client, at: &Address) -> Result<Client, Failure> {
     match (path(&at.client_cert), path(&at.client_key)) {
         (None, None) => Ok(client),
         (Some(certificate), Some(key)) => {
-            let known = client.with_certificate(&pem(certificate)?, &pem(key)?);
-            known.map_err(|error| bad_file(certificate, error))
+            let (chain, secret) = (pem(certificate)?, pem(key)?);
+            let known = client.with_certificate(&chain, &secret);
+            // The client's error does not say which of the two files is wrong.
+            known.map_err(|error| match Tls::check_pair(&chain, &secret) {
+                Err(BadTls::Key(why)) => bad_file(key, why),
+                Err(why) => bad_file(certificate, why),
+                Ok(()) => bad_file(certificate, error),
+            })
         }
         _ => Err(Failure::usage(
             "--client-cert and --client-key belong together: pass both or neither",
@@ -198,19 +205,14 @@ fn with_tls(mut client: Client, at: &Address) -> Result<Client, Failure> {
 }
 
 fn pem(path: &Path) -> Result<Zeroizing<Vec<u8>>, Failure> {
-    /// The maximum size of a PEM file, in bytes. A bundle of all public certificate authorities has
-    /// about 256 KiB.
-    const BYTES_MAX: u64 = 4 << 20;
-    let mut bytes = Zeroizing::new(Vec::new());
-    let read = File::open(path).and_then(|file| limited(file, BYTES_MAX).read_to_end(&mut bytes));
+    let read = File::open(path).and_then(text_file::read_pem);
     read.map_err(|error| {
         let why = unreadable(path, &error);
         Failure::usage(format!("cannot read {}: {why}", path.display()))
-    })?;
-    Ok(bytes)
+    })
 }
 
-fn bad_file(path: &Path, error: Error) -> Failure {
+fn bad_file(path: &Path, error: impl Display) -> Failure {
     Failure::usage(format!("{}: {error}", path.display()))
 }
 
@@ -227,14 +229,6 @@ pub(super) fn open_input(path: &Path) -> Result<Box<dyn Read + Send>, Failure> {
     // Opening a directory succeeds, but reading it fails. Read now, to report such a path early.
     file.fill_buf().map_err(|error| failed("read", error))?;
     Ok(Box::new(file))
-}
-
-/// Reads at most `bytes_max` bytes of a file.
-pub(super) fn read_file(path: &Path, bytes_max: u64) -> Result<Vec<u8>, Failure> {
-    let name = path.display().to_string();
-    let file = File::open(path);
-    let file = file.map_err(|error| Failure::failed(format!("cannot open {name}: {error}")))?;
-    read(file, bytes_max, &name)
 }
 
 /// Reads at most `bytes_max` bytes. `what` describes the input in error messages.

@@ -4,12 +4,16 @@
 
 use std::time::Duration;
 
-use dui_client::{Ack, ChangeKind, Entry, SharedChange, WriteOptions, Written};
+use dui_client::{
+    Ack, ChangeKind, Client, Entry, ReadOptions, SharedChange, WriteOptions, Written,
+};
+use tokio::time::timeout;
 
-use super::client::{client, read, read_file};
+use super::client::{client, open_input};
 use super::consistent;
 use super::names::Names;
 use super::prefix;
+use super::size::{check_key, read_value};
 use super::value::{show, shown};
 use crate::args::{DeleteArgs, Durability, GetArgs, ListArgs, PutArgs};
 use crate::failure::Failure;
@@ -18,19 +22,19 @@ use crate::table::{Cell, Table};
 use crate::text::Text;
 use crate::time::{self, Clock};
 
-/// The maximum number of bytes that are read for a value. This is one byte more than the largest
-/// allowed value of any entry. If the input is longer, it is truncated. The extra byte makes the
-/// node refuse the truncated value.
-const VALUE_BYTES_READ: u64 = (3 << 19) + 1;
+/// How long a command that has found no shared entry looks for a consistent one, to give a hint.
+const HINT_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// Writes a value.
 pub(crate) async fn put(args: PutArgs) -> Result<(), Failure> {
+    check_key(&args.key)?;
+    let is_consistent = args.consistent.consistent;
     let value = match (&args.file, &args.value) {
-        (Some(path), _) => read_file(path, VALUE_BYTES_READ)?,
+        (Some(path), _) => read_value(open_input(path)?, &path.to_string_lossy(), is_consistent)?,
         (None, Some(text)) if text != "-" => text.as_bytes().to_vec(),
-        (None, _) => read(std::io::stdin(), VALUE_BYTES_READ, "the value from stdin")?,
+        (None, _) => read_value(std::io::stdin(), "the value from stdin", is_consistent)?,
     };
-    if args.consistent.consistent {
+    if is_consistent {
         return consistent::put(&client(&args.ask)?, value, &args).await;
     }
     let mut options = write_options(&args.durability);
@@ -46,6 +50,7 @@ pub(crate) async fn put(args: PutArgs) -> Result<(), Failure> {
 
 /// Prints a value, or several values.
 pub(crate) async fn get(args: GetArgs) -> Result<(), Failure> {
+    args.key.as_deref().map_or(Ok(()), check_key)?;
     let client = client(&args.ask)?;
     if args.consistent.consistent {
         return consistent::get(&client, &args).await;
@@ -55,8 +60,9 @@ pub(crate) async fn get(args: GetArgs) -> Result<(), Failure> {
     }
     // The argument parser requires a key if there is no prefix. So `args.key` is never `None` here.
     let key = args.key.unwrap_or_default();
-    let entry = client.entry(&key).await?;
-    let entry = entry.ok_or_else(|| unknown(&key))?;
+    let Some(entry) = client.entry(&key).await? else {
+        return Err(unknown(&client, &key).await);
+    };
     if args.json {
         return Ok(Screen::stdout().print(&Text::json(&entry)?)?);
     }
@@ -65,6 +71,7 @@ pub(crate) async fn get(args: GetArgs) -> Result<(), Failure> {
 
 /// Deletes an entry.
 pub(crate) async fn delete(args: DeleteArgs) -> Result<(), Failure> {
+    args.key.as_deref().map_or(Ok(()), check_key)?;
     let client = client(&args.ask)?;
     if args.consistent.consistent {
         return consistent::delete(&client, &args).await;
@@ -74,13 +81,10 @@ pub(crate) async fn delete(args: DeleteArgs) -> Result<(), Failure> {
         return prefix::delete(&client, prefix, &options, args.json).await;
     }
     let key = args.key.unwrap_or_default();
-    let deleted = client.delete(&key, &options).await?;
-    report(
-        &deleted.ok_or_else(|| unknown(&key))?,
-        args.json,
-        "deleted",
-        &args.times.clock(),
-    )
+    let Some(deleted) = client.delete(&key, &options).await? else {
+        return Err(unknown(&client, &key).await);
+    };
+    report(&deleted, args.json, "deleted", &args.times.clock())
 }
 
 /// Lists entries in pages.
@@ -158,8 +162,11 @@ fn report(written: &Written, as_json: bool, what: &str, clock: &Clock) -> Result
     Screen::stdout().answer(as_json, written, text)
 }
 
-fn unknown(key: &str) -> Failure {
-    Failure::failed(format!(
-        "there is no shared entry '{key}': \"dui list\" shows them"
-    ))
+async fn unknown(client: &Client, key: &str) -> Failure {
+    let stale = ReadOptions::default().stale();
+    let hint = match timeout(HINT_WAIT_MAX, client.get_consistent(key, &stale)).await {
+        Ok(Ok(Some(_))) => ", but a consistent one: add --consistent",
+        _ => ": \"dui list\" shows them",
+    };
+    Failure::failed(format!("there is no shared entry '{key}'{hint}"))
 }

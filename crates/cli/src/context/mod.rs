@@ -11,6 +11,7 @@ use store::{Contexts, place, unknown};
 
 use crate::args::{ContextAdd, ContextCommand};
 use crate::failure::Failure;
+use crate::local;
 use crate::screen::Screen;
 use crate::table::{Layout, Table};
 use crate::text::Text;
@@ -64,11 +65,12 @@ pub(crate) fn names() -> Vec<String> {
 }
 
 fn made(added: ContextAdd) -> Result<(String, Context), Failure> {
+    let addr: Vec<_> = added.addr.iter().map(|it| local::client(it)).collect();
     // Create a client only to validate the addresses.
-    Client::of(&added.addr)?;
+    Client::of(&addr)?;
     let path = |path: Option<PathBuf>| path.map(whole).transpose();
     let context = Context {
-        addr: added.addr,
+        addr,
         token_file: path(added.token_file)?,
         ca_file: path(added.ca_file)?,
         client_cert: path(added.client_cert)?,

@@ -6,15 +6,15 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 
-use dui_node::limited;
 use serde::{Deserialize, Serialize};
 
 use crate::access::{others_write, permissions, unreadable};
 use crate::failure::Failure;
 use crate::save::save;
+use crate::text_file;
 
 const BYTES_MAX: u64 = 1 << 20;
 
@@ -92,10 +92,8 @@ impl Contexts {
                  check its content, and then run `chmod go-w {name}`"
             )));
         }
-        let mut bytes = Vec::new();
-        let read = limited(file, BYTES_MAX).read_to_end(&mut bytes);
-        read.map_err(failed)?;
-        serde_json::from_slice(&bytes)
+        let text = text_file::read(file, BYTES_MAX).map_err(failed)?;
+        serde_json::from_str(&text)
             .map_err(|error| Failure::usage(format!("{name} is not valid: {error}")))
     }
 
@@ -140,6 +138,9 @@ mod tests {
         assert!(refused.text.contains("chmod go-w"), "{}", refused.text);
         set_permissions(&path, Permissions::from_mode(0o644)).unwrap();
         assert!(Contexts::load(&path).is_ok());
+        let saved = text_file::tests::of_powershell(&std::fs::read_to_string(&path).unwrap());
+        std::fs::write(&path, saved).unwrap();
+        assert_eq!(Contexts::load(&path).unwrap().contexts["lab"], lab);
         std::fs::write(&path, "{\"contexts\": 1}").unwrap();
         let refused = Contexts::load(&path).unwrap_err();
         assert!(refused.text.contains("not valid"), "{}", refused.text);

@@ -5,10 +5,8 @@
 //! syntax. The module `value` parses this string.
 
 use std::fs::File;
-use std::io::Read;
 use std::path::Path;
 
-use dui_node::limited;
 use toml::de::{DeTable, DeValue};
 
 use super::table::Setting;
@@ -50,11 +48,8 @@ pub(super) fn read(path: &Path) -> Result<Vec<Line>, Vec<String>> {
 }
 
 fn contents(path: &Path) -> Result<String, String> {
-    let mut text = String::new();
-    File::open(path)
-        .and_then(|file| limited(file, FILE_BYTES_MAX).read_to_string(&mut text))
-        .map_err(|error| unreadable(path, &error))?;
-    Ok(text)
+    let text = File::open(path).and_then(|file| crate::text_file::read(file, FILE_BYTES_MAX));
+    Ok(text.map_err(|error| unreadable(path, &error))?.to_string())
 }
 
 fn parse(text: &str) -> Result<Vec<Line>, Vec<(usize, String)>> {

@@ -222,6 +222,9 @@ settings! {
         "PEM file with the certificate authorities that sign client certificates. A client can \
          then present a certificate instead of a token. The line role:NAME:cert in --token-file \
          sets the role of the client named NAME.";
+    "tls-min-version" tls_min_version: ClusterName = "1.3", "VERSION",
+        "The oldest version of TLS that the client port accepts: 1.2 or 1.3. You can also write \
+         TLS1.2 or TLS1.3, as for etcd.";
     "metrics-token" metrics_token: bool = "false", "",
         "Requires a token from --token-file for requests to /metrics. The other endpoints of the \
          health port need no token.";

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::cluster::{Cluster, Node, dui, eventually, stderr, stdout};
 
 /// Runs a command that must succeed, and returns its output.
-fn done(node: &Node, arguments: &[&str]) -> String {
+pub(crate) fn done(node: &Node, arguments: &[&str]) -> String {
     let output = node.ask(arguments);
     assert!(
         output.status.success(),
@@ -24,7 +24,7 @@ fn json(text: &str) -> Value {
 }
 
 /// Starts a node, and waits until it knows a leader.
-fn start(cluster: &Cluster, name: &str) -> Node {
+pub(crate) fn start(cluster: &Cluster, name: &str) -> Node {
     // If a killed node had a default port, a node of another test would take over its clients.
     let node = cluster.start(name, &["--client-port", "0"]);
     eventually("there is a leader", || {
@@ -33,13 +33,20 @@ fn start(cluster: &Cluster, name: &str) -> Node {
     node
 }
 
-fn txn(node: &Node, text: &str) -> Output {
+pub(crate) fn txn(node: &Node, text: &str) -> Output {
+    piped(node, &["txn"], text.as_bytes())
+}
+
+/// Runs a command with this input.
+pub(crate) fn piped(node: &Node, arguments: &[&str], input: &[u8]) -> Output {
     let mut command = dui();
-    command.args(["txn", "--addr", &node.field("client")]);
+    command
+        .args(arguments)
+        .args(["--addr", &node.field("client")]);
     command.stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
     let mut stdin = child.stdin.take().unwrap();
-    stdin.write_all(text.as_bytes()).unwrap();
+    stdin.write_all(input).unwrap();
     drop(stdin);
     child.wait_with_output().unwrap()
 }
@@ -56,7 +63,13 @@ fn one_of_two_takes_a_job_and_the_other_learns_of_it() {
     assert!(stderr(&late).contains("is not met"), "{}", stderr(&late));
     assert_eq!(done(&bo, &["get", "job", "--consistent"]), "ann");
     // Without `--consistent`, `get` looks for a shared entry, and there is none with this key.
-    assert_eq!(bo.ask(&["get", "job"]).status.code(), Some(1));
+    let shared = bo.ask(&["get", "job"]);
+    assert_eq!(shared.status.code(), Some(1));
+    eventually("the message has a hint", || {
+        let told = stderr(&bo.ask(&["get", "job"]));
+        told.contains("add --consistent").then_some(())
+    });
+    assert!(!stderr(&bo.ask(&["get", "other"])).contains("--consistent"));
 
     let entry = json(&done(&bo, &["get", "job", "--consistent", "--json"]));
     let revision = entry["revision"].to_string();
@@ -84,10 +97,10 @@ fn one_of_two_takes_a_job_and_the_other_learns_of_it() {
 fn no_part_of_a_transaction_is_done_if_its_text_is_too_long() {
     let cluster = Cluster::new("long-txn");
     let ann = start(&cluster, "ann");
-    let text = format!("\nput a 1{}\nput b 2\n", " ".repeat(8 << 20));
+    let text = format!("\nput a 1{}\nput b 2\n", " ".repeat(16 << 20));
     let refused = txn(&ann, &text);
     assert_eq!(refused.status.code(), Some(2));
-    assert!(stderr(&refused).contains("8 MiB"), "{}", stderr(&refused));
+    assert!(stderr(&refused).contains("16 MiB"), "{}", stderr(&refused));
     assert!(!ann.ask(&["get", "a", "--consistent"]).status.success());
 }
 
@@ -109,6 +122,41 @@ fn a_file_for_etcdctl_is_a_transaction() {
     let bad = txn(&ann, "age(\"job\") = \"0\"\n");
     assert_eq!(bad.status.code(), Some(2));
     assert!(stderr(&bad).contains("line 1"), "{}", stderr(&bad));
+}
+
+#[test]
+fn a_transaction_has_the_ranges_and_flags_of_etcdctl() {
+    let cluster = Cluster::new("ranges");
+    let ann = start(&cluster, "ann");
+    let results = |text: &str| {
+        let output = txn(&ann, text);
+        assert!(output.status.success(), "{text}: {}", stderr(&output));
+        let lines: Vec<_> = stdout(&output).lines().skip(1).map(String::from).collect();
+        lines.join(", ")
+    };
+    results("\u{feff}\r\nput a -- -5\r\nput b 2\r\nput b2 3\r\nput z 4\r\n");
+    for (operations, expected) in [
+        ("get a", "a  -5"),
+        ("get b z", "b  2, b2  3"),
+        ("get b --from-key --count-only", "3 found"),
+        (
+            "get '' --prefix --order=DESCEND --limit=1",
+            "z  4, … there are more entries",
+        ),
+        ("put a 6 --prev-kv\nget a", "a  -5, a  6"),
+        ("del b --prefix=true", "2 deleted"),
+        ("del y --from-key --prev-kv", "z  4, 1 deleted"),
+    ] {
+        let text = format!("ver(\"a\") > \"0\"\n\n{operations}\n");
+        assert_eq!(results(&text), expected, "{operations}");
+    }
+    let other = txn(&ann, "val(\"a\") != \"6\"\n\n\nget a b # all\n");
+    assert_eq!(other.status.code(), Some(1));
+    assert!(stdout(&other).ends_with("\na  6\n"), "{}", stdout(&other));
+    assert!(stderr(&other).contains("the end of line 4 is ignored"));
+    let empty = txn(&ann, "");
+    assert_eq!(empty.status.code(), Some(2));
+    assert!(stderr(&empty).contains("is empty"), "{}", stderr(&empty));
 }
 
 #[test]

@@ -1,9 +1,10 @@
-//! Exporting: tests that shared entries can be exported from one cluster as JSON lines,
+//! Exporting: tests that entries can be exported from one cluster as JSON lines,
 //! and imported into another cluster.
 
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, stderr, stdout};
+use crate::consistent::{done, piped, start, txn};
 
 #[test]
 fn entries_of_one_cluster_are_those_of_another_after_an_import() {
@@ -89,6 +90,114 @@ fn an_import_ends_at_a_broken_line_and_goes_on_there() {
         assert!(refused.contains("--from 3"), "{refused}");
         assert_eq!(ann.ask(&["get", "c"]).status.code(), Some(1), "{refused}");
     }
+}
+
+#[test]
+fn the_exports_of_etcd_and_consul_are_imported_however_they_are_saved() {
+    let cluster = Cluster::new("foreign-export");
+    let ann = start(&cluster, "ann");
+    let etcd = json!({"header": {"revision": 3}, "count": 2, "kvs": [
+        {"key": "YQ==", "mod_revision": 2, "value": "ODA="}, {"key": "Yg==", "mod_revision": 3},
+    ]});
+    let consul = json!([
+        {"key": "a", "flags": 0, "value": "ODA="}, {"key": "b", "flags": 0, "value": ""},
+    ]);
+    let wide = |text: String| text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let files: [Vec<u8>; 3] = [
+        etcd.to_string().into(),
+        wide(format!("\u{feff}{etcd:#}")),
+        format!("\u{feff}{consul:#}").into(),
+    ];
+    for file in files {
+        for kind in [&[][..], &["--consistent"]] {
+            let imported = piped(&ann, &[&["import", "-"], kind].concat(), &file);
+            assert_eq!(stderr(&imported), "");
+            assert_eq!(
+                done(&ann, &[&["export"], kind].concat()),
+                "{\"key\":\"a\",\"value\":\"80\"}\n{\"key\":\"b\",\"value\":\"\"}\n"
+            );
+            done(&ann, &[&["delete", "a"], kind].concat());
+        }
+    }
+    let line = br#"{"key":"t","value":"80","ttl":"60s","colour":"red"}"#;
+    let warned = stderr(&piped(&ann, &["import", "-"], line));
+    assert_eq!(warned, "dui: warning: these fields are ignored: 'colour'\n");
+    let entry: Value = serde_json::from_str(&done(&ann, &["export", "t"])).unwrap();
+    assert!((1..=60_000).contains(&entry["ttl_ms"].as_u64().unwrap()));
+}
+
+#[test]
+fn consistent_entries_keep_their_bytes_and_their_leases() {
+    let (old, new) = (Cluster::new("old-agreed"), Cluster::new("new-agreed"));
+    let (ann, bo) = (start(&old, "ann"), start(&new, "bo"));
+    let lease: Value =
+        serde_json::from_str(&done(&ann, &["lease", "grant", "1h", "--json"])).unwrap();
+    let id = lease["id"].as_str().unwrap();
+    let puts = format!("\nput \"\\xff\" \"\\xfe\"\nput l1 1 --lease={id}\nput l2 2 --lease={id}\n");
+    assert!(txn(&ann, &puts).status.success());
+    // Each key is written twice, and there are more keys than one transaction holds.
+    let lines = (0..600).map(|n| format!("{{\"key\":\"k{}\",\"value\":\"{n}\"}}\n", n.max(4) / 2));
+    let import = ["import", "-", "--consistent"];
+    let imported = piped(&ann, &import, lines.collect::<String>().as_bytes());
+    assert_eq!(stdout(&imported), "600 entries imported\n");
+    assert_eq!(done(&ann, &["get", "k299", "--consistent"]), "599");
+
+    let exported = done(&ann, &["export", "--consistent"]);
+    assert!(exported.ends_with("{\"key_base64\":\"/w==\",\"value_base64\":\"/g==\"}\n"));
+    let entries = |text: &str| -> Vec<Value> {
+        let entries = text.lines().map(|line| serde_json::from_str(line).unwrap());
+        let steady = entries.map(|mut entry: Value| {
+            entry["ttl_ms"] = (entry["ttl_ms"].as_u64() > Some(3_000_000)).into();
+            entry
+        });
+        steady.collect()
+    };
+    let leased = json!({"key": "l1", "value": "1", "lease": id, "ttl_ms": true});
+    assert!(entries(&exported).contains(&leased), "{exported}");
+    for _ in 0..2 {
+        let imported = piped(&bo, &import, exported.as_bytes());
+        assert_eq!(stdout(&imported), "301 entries imported\n");
+        let copy = done(&bo, &["export", "--consistent"]);
+        assert_eq!(entries(&copy), entries(&exported));
+    }
+    let refused = stderr(&piped(&bo, &["import", "-"], exported.as_bytes()));
+    assert!(refused.contains("use --consistent"), "{refused}");
+
+    piped(&bo, &import, br#"{"key":"t","value":"","ttl":"1h"}"#);
+    let entry = &entries(&done(&bo, &["export", "t", "--consistent"]))[0];
+    assert_eq!(entry["ttl_ms"], true);
+}
+
+#[test]
+fn what_is_too_large_is_told_with_its_size_and_the_limit() {
+    let cluster = Cluster::new("too-large");
+    let ann = start(&cluster, "ann");
+    let line = |bytes| format!("{{\"key\":\"a\",\"value\":\"{}\"}}", "v".repeat(bytes));
+    let key = "k".repeat(70_000);
+    for (arguments, input, size, limit) in [
+        (
+            &["put", "a", "--file", "-"][..],
+            "v".repeat(2_000_000),
+            "2000000",
+            "1048576",
+        ),
+        (&["put", &key, "1"], String::new(), "70000", "1024"),
+        (&["import", "-"], line(2_000_000), "2000000", "1048576"),
+        (&["import", "-"], line(9_000_000), "9000022", "8388608"),
+        (
+            &["import", "-", "--consistent"],
+            line(1_600_000),
+            "1600001",
+            "1.5 MiB",
+        ),
+    ] {
+        let refused = piped(&ann, arguments, input.as_bytes());
+        let told = stderr(&refused);
+        assert_eq!(refused.status.code(), Some(1), "{told}");
+        assert!(told.contains(size) && told.contains(limit), "{told}");
+    }
+    piped(&ann, &["put", "a", "--file", "-"], b"\xff\xfea\0\r\n");
+    assert_eq!(ann.ask(&["get", "a"]).stdout, b"\xff\xfea\0\r\n");
 }
 
 #[test]

@@ -28,6 +28,7 @@ mod meeting;
 mod migrating;
 mod naming;
 mod on_leader;
+mod openssl;
 mod outliving;
 mod querying;
 mod recovering;

@@ -1,0 +1,110 @@
+//! etcd's JSON: the answers of etcd's API that `dui txn`, `export` and `import` read.
+//!
+//! Bytes are in base64, and 64-bit numbers are strings. A field that is empty or 0 is left out.
+
+use dui_client::{Binary, ConsistentEntry};
+use serde::de::Error;
+use serde::{Deserialize, Deserializer};
+
+/// The answer to a range, a put or a delete.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Answer {
+    pub(super) header: Header,
+    #[serde(alias = "prev_kvs")]
+    pub(super) kvs: Vec<Kv>,
+    pub(super) prev_kv: Option<Kv>,
+    pub(super) more: bool,
+    #[serde(alias = "deleted", deserialize_with = "number")]
+    pub(super) count: i64,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Header {
+    #[serde(deserialize_with = "number")]
+    pub(super) revision: i64,
+}
+
+/// A consistent entry.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Kv {
+    #[serde(deserialize_with = "bytes")]
+    pub(super) key: Vec<u8>,
+    #[serde(deserialize_with = "bytes")]
+    pub(super) value: Vec<u8>,
+    #[serde(deserialize_with = "number")]
+    pub(super) lease: i64,
+    #[serde(deserialize_with = "number")]
+    mod_revision: i64,
+    #[serde(deserialize_with = "number")]
+    create_revision: i64,
+    #[serde(deserialize_with = "number")]
+    version: i64,
+}
+
+impl Kv {
+    /// The id of the lease, as our commands show it.
+    pub(super) fn lease_id(&self) -> Option<String> {
+        (self.lease != 0).then(|| format!("{:016x}", self.lease))
+    }
+
+    pub(super) fn entry(self) -> ConsistentEntry {
+        ConsistentEntry {
+            lease: self.lease_id(),
+            key: String::from_utf8_lossy(&self.key).into_owned(),
+            value: self.value.into(),
+            revision: self.mod_revision.cast_unsigned(),
+            create_revision: self.create_revision.cast_unsigned(),
+            version: self.version.cast_unsigned(),
+        }
+    }
+}
+
+/// A lease, with the time until it ends. The time is -1 if the lease has ended.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Lease {
+    #[serde(rename = "ID", deserialize_with = "number")]
+    pub(super) id: i64,
+    #[serde(rename = "TTL", deserialize_with = "number")]
+    pub(super) seconds: i64,
+}
+
+/// The `key` and the `range_end` for all keys that begin with `prefix`.
+pub(super) fn prefix_range(prefix: &[u8]) -> (Binary, Binary) {
+    let key = if prefix.is_empty() { &[0] } else { prefix };
+    let end = match prefix.iter().rposition(|byte| *byte < u8::MAX) {
+        Some(last) => [&prefix[..last], &[prefix[last] + 1]].concat(),
+        // This end stands for "no end".
+        None => vec![0],
+    };
+    (Binary(key.into()), Binary(end))
+}
+
+fn number<'de, D: Deserializer<'de>>(from: D) -> Result<i64, D::Error> {
+    String::deserialize(from)?.parse().map_err(D::Error::custom)
+}
+
+fn bytes<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
+    Ok(Binary::deserialize(from)?.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_prefix_of_any_bytes_has_an_end() {
+        for (prefix, key, end) in [
+            (&b"a/"[..], &b"a/"[..], &b"a0"[..]),
+            (b"a\xff", b"a\xff", b"b"),
+            (b"\xff", b"\xff", b"\0"),
+            (b"", b"\0", b"\0"),
+        ] {
+            let expected = (Binary(key.into()), Binary(end.into()));
+            assert_eq!(prefix_range(prefix), expected);
+        }
+    }
+}

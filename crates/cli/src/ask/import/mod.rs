@@ -1,0 +1,135 @@
+//! Import: `dui import` writes the entries that dui, etcd or Consul has exported.
+//!
+//! `split` finds the records in the file, `record` reads each of them, and `store` writes them in
+//! batches. The import stops at the first record that is not a valid entry.
+
+mod record;
+mod split;
+mod store;
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::mem::take;
+
+use dui_client::Client;
+
+use self::record::{Losses, Record};
+use self::split::Pieces;
+use self::store::{Store, bytes_of};
+use super::client::client;
+use super::entries::write_options;
+use super::progress::Progress;
+use crate::args::ImportArgs;
+use crate::failure::Failure;
+use crate::screen::Screen;
+use crate::stderr;
+use crate::text::Text;
+use crate::text_file::Stream;
+
+/// Reads entries from a file, and writes them to the cluster.
+pub(crate) async fn import(args: ImportArgs) -> Result<(), Failure> {
+    let (mut progress, mut losses) = (Progress::default(), Losses::default());
+    let copied = copy(&args, &mut progress, &mut losses).await;
+    progress.clear();
+    for warning in losses.warnings() {
+        stderr::write(Text::line(format!("dui: warning: {warning}")).as_str());
+    }
+    copied?;
+    let count = progress.count;
+    let entries = if count == 1 { "entry" } else { "entries" };
+    Ok(Screen::stdout().print(&Text::line(format!("{count} {entries} imported")))?)
+}
+
+async fn copy(
+    args: &ImportArgs,
+    progress: &mut Progress,
+    losses: &mut Losses,
+) -> Result<(), Failure> {
+    let name = args.file.display().to_string();
+    let failed = |error| Failure::failed(format!("cannot read {name}: {error}"));
+    let file: Box<dyn Read> = match name.as_str() {
+        "-" => Box::new(io::stdin()),
+        _ => Box::new(File::open(&args.file).map_err(failed)?),
+    };
+    let store = match args.consistent {
+        true => Store::Consistent,
+        false => Store::Shared(write_options(&args.durability)),
+    };
+    let mut batch = Batch {
+        client: client(&args.ask)?,
+        store: &store,
+        records: Vec::new(),
+        lines: Vec::new(),
+        bytes: 0,
+        progress,
+    };
+    let text = Stream::new(file).map_err(failed)?;
+    let mut pieces = Pieces::new(text, store.record_bytes_max());
+    while let Some(piece) = pieces.next().map_err(failed)? {
+        if piece.last_line < args.from {
+            continue;
+        }
+        let line = piece.line;
+        let record = record::parse(&piece, losses).and_then(|record| match record {
+            Some(record) => store.check(&record, losses).map(|()| Some(record)),
+            None => Ok(None),
+        });
+        match record {
+            Ok(Some(record)) => batch.add(line, record).await?,
+            Ok(None) => {}
+            Err(why) => {
+                batch.write().await?;
+                let text = format!("line {line} of {name} is not a valid entry: {why}");
+                return Err(unfinished(Failure::failed(text), line));
+            }
+        }
+    }
+    batch.write().await
+}
+
+/// The queued records, which will be sent together.
+struct Batch<'a> {
+    client: Client,
+    store: &'a Store,
+    records: Vec<Record>,
+    /// The line in which each record begins.
+    lines: Vec<u64>,
+    bytes: usize,
+    progress: &'a mut Progress,
+}
+
+impl Batch<'_> {
+    async fn add(&mut self, line: u64, record: Record) -> Result<(), Failure> {
+        if !self.store.has_room(&self.records, self.bytes, &record) {
+            self.write().await?;
+        }
+        self.bytes += bytes_of(&record);
+        self.records.push(record);
+        self.lines.push(line);
+        Ok(())
+    }
+
+    /// Sends all queued records.
+    async fn write(&mut self) -> Result<(), Failure> {
+        let (records, lines) = (take(&mut self.records), take(&mut self.lines));
+        self.bytes = 0;
+        let Some(first) = lines.first() else {
+            return Ok(());
+        };
+        let written = self.store.write(&self.client, records).await;
+        written
+            .map_err(|(index, failure)| unfinished(failure, *lines.get(index).unwrap_or(first)))?;
+        self.progress.add(lines.len());
+        Ok(())
+    }
+}
+
+/// Adds a hint to an error message. The hint tells the user to resume the import at `line`. The
+/// resumed import might write some entries a second time, which is harmless.
+fn unfinished(Failure { code, text }: Failure, line: u64) -> Failure {
+    let text = format!(
+        "{text}\nall lines before {line} are imported: fix the cause, then continue with --from \
+         {line}"
+    );
+    Failure { code, text }
+}

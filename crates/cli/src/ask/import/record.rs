@@ -1,0 +1,300 @@
+//! Record: reads one entry of an imported file.
+//!
+//! The fields of a record show which program wrote it:
+//!
+//! | program | sign | key | value |
+//! |---|---|---|---|
+//! | etcd | `mod_revision` | base64 | base64, missing if empty |
+//! | Consul | `flags` | text | base64 |
+//! | dui | neither | `key` or `key_base64` | `value` or `value_base64` |
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use dui_api::TTL_MAX;
+use dui_client::Binary;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::Value;
+
+use super::split::{Kind, Piece};
+use crate::text_file::utf8;
+use crate::time::parse_duration;
+
+/// Fields that describe an earlier write. A new write gets its own.
+const OF_THE_WRITE: [&str; 6] = [
+    "version",
+    "timestamp",
+    "at",
+    "updated_by",
+    "revision",
+    "create_revision",
+];
+/// The most unknown fields that a warning names, and the most characters of each name.
+const NAMES_MAX: usize = 16;
+const NAME_CHARS_MAX: usize = 40;
+
+/// An entry to write.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Record {
+    pub(super) key: Vec<u8>,
+    pub(super) value: Vec<u8>,
+    pub(super) content_type: Option<String>,
+    pub(super) ttl_ms: Option<u64>,
+    /// The id of the entry's lease. It is set only together with `ttl_ms`.
+    pub(super) lease: Option<i64>,
+}
+
+/// What the file has, and the import does not keep.
+#[derive(Debug, Default)]
+pub(super) struct Losses {
+    fields: BTreeSet<String>,
+    /// The number of entries that had a lease, but no time to live.
+    leases: u64,
+    /// Whether etcd had more keys than it has printed.
+    more: bool,
+}
+
+impl Losses {
+    pub(super) fn field(&mut self, name: &str) {
+        if self.fields.len() < NAMES_MAX {
+            self.fields
+                .insert(name.chars().take(NAME_CHARS_MAX).collect());
+        }
+    }
+
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if !self.fields.is_empty() {
+            let names: Vec<_> = self.fields.iter().map(|it| format!("'{it}'")).collect();
+            warnings.push(format!("these fields are ignored: {}", names.join(", ")));
+        }
+        if self.leases > 0 {
+            warnings.push(format!(
+                "{} of the entries had a lease and now never expire, because the file does not \
+                 say when their leases end: \"dui migrate etcd\" copies leases",
+                self.leases
+            ));
+        }
+        if self.more {
+            warnings.push(
+                "etcd has more keys than the file: run \"etcdctl get\" without --limit".into(),
+            );
+        }
+        warnings
+    }
+}
+
+#[derive(Deserialize)]
+struct Fields {
+    key: Option<String>,
+    key_base64: Option<Binary>,
+    value: Option<String>,
+    value_base64: Option<Binary>,
+    content_type: Option<String>,
+    ttl_ms: Option<u64>,
+    ttl: Option<Value>,
+    lease: Option<Value>,
+    flags: Option<Value>,
+    mod_revision: Option<IgnoredAny>,
+    more: Option<Value>,
+    #[serde(flatten)]
+    others: BTreeMap<String, IgnoredAny>,
+}
+
+/// Reads a piece of the file. Returns `None` for the part of etcd's answer that has no entry.
+pub(super) fn parse(piece: &Piece, losses: &mut Losses) -> Result<Option<Record>, String> {
+    piece.check()?;
+    let json = utf8(piece.json.trim_ascii_end(), piece.line)?;
+    let mut fields: Fields = serde_json::from_str(json).map_err(|error| {
+        // The parser counts lines from the start of the piece.
+        let text = error.to_string();
+        let what = text.split(" at line ").next().unwrap_or_default();
+        match error.line() as u64 {
+            0 | 1 => format!("{what}, at character {}", error.column()),
+            line => format!("{what}, in line {}", piece.line + line - 1),
+        }
+    })?;
+    // If etcd finds no key, its answer has only the header.
+    let is_answer = fields.key.is_none() && fields.others.contains_key("header");
+    if piece.kind == Kind::EtcdRest || is_answer {
+        losses.more |= fields.more == Some(Value::Bool(true));
+        return Ok(None);
+    }
+    let (key, value) = fields.key_and_value(piece.kind)?;
+    let ttl_ms = fields.ttl_ms()?;
+    let lease = fields.lease();
+    losses.leases += u64::from(lease.is_some() && ttl_ms.is_none());
+    for name in fields.ignored() {
+        losses.field(name);
+    }
+    Ok(Some(Record {
+        key,
+        value,
+        content_type: fields.content_type,
+        ttl_ms,
+        lease: ttl_ms.and(lease),
+    }))
+}
+
+impl Fields {
+    fn key_and_value(&mut self, kind: Kind) -> Result<(Vec<u8>, Vec<u8>), String> {
+        let of_etcd = kind == Kind::EtcdRecord || self.mod_revision.is_some();
+        let encoder = match of_etcd {
+            true => Some("etcd"),
+            false => self.flags().map(|_| "Consul (it has `flags`)"),
+        };
+        let bytes = |name: &str, text: String, encoder: Option<&str>| match encoder {
+            None => Ok(text.into_bytes()),
+            Some(program) => STANDARD.decode(text).map_err(|_| {
+                format!("it is a record of {program}, but its `{name}` is not base64")
+            }),
+        };
+        let key = match (self.key.take(), self.key_base64.take()) {
+            (Some(text), _) => bytes("key", text, encoder.filter(|_| of_etcd))?,
+            (None, Some(Binary(key))) => key,
+            (None, None) => return Err("missing field `key`".into()),
+        };
+        let value = match (self.value.take(), self.value_base64.take()) {
+            (Some(_), Some(_)) => return Err("it has both `value` and `value_base64`".into()),
+            (Some(text), None) => bytes("value", text, encoder)?,
+            (None, Some(Binary(value))) => value,
+            (None, None) if encoder.is_some() => Vec::new(),
+            (None, None) => return Err("missing field `value` or `value_base64`".into()),
+        };
+        Ok((key, value))
+    }
+
+    /// Consul's flags are a number. Tools that convert JSON may have put it in quotes.
+    fn flags(&self) -> Option<f64> {
+        let flags = self.flags.as_ref()?;
+        flags.as_f64().or_else(|| flags.as_str()?.parse().ok())
+    }
+
+    fn ttl_ms(&self) -> Result<Option<u64>, String> {
+        let (name, ttl) = match (self.ttl_ms, &self.ttl) {
+            (None, None) => return Ok(None),
+            (Some(ms), _) => ("ttl_ms must be at least 1", Duration::from_millis(ms)),
+            (None, Some(ttl)) => {
+                let ttl = ttl.as_str().and_then(parse_duration);
+                let form = "ttl must be a duration with a unit, such as \"60s\"";
+                ("ttl must be at least 1ms", ttl.ok_or(form)?)
+            }
+        };
+        if !(Duration::from_millis(1)..=TTL_MAX).contains(&ttl) {
+            return Err(format!("{name}, and at most 100 years"));
+        }
+        Ok(u64::try_from(ttl.as_millis()).ok())
+    }
+
+    /// dui writes the id of a lease in hexadecimal digits, and `etcdctl` as a number. The ids in
+    /// records of etcd are never used, because these records have no time to live.
+    fn lease(&self) -> Option<i64> {
+        let id = match self.lease.as_ref()? {
+            Value::String(id) if self.mod_revision.is_some() => id.parse().ok(),
+            Value::String(id) => u64::from_str_radix(id, 16).ok().map(u64::cast_signed),
+            id => id.as_i64(),
+        };
+        id.filter(|id| *id != 0)
+    }
+
+    fn ignored(&self) -> impl Iterator<Item = &str> {
+        let has_lease = self.lease.as_ref().is_some_and(|lease| *lease != 0);
+        let unused = [
+            ("flags", self.flags.is_some() && self.flags() != Some(0.0)),
+            ("lease", has_lease && self.lease().is_none()),
+            ("more", self.more.is_some()),
+            ("ttl", self.ttl.is_some() && self.ttl_ms.is_some()),
+        ];
+        let unused = unused.into_iter().filter(|(_, is)| *is);
+        let others = self.others.keys().map(String::as_str);
+        let others = others.filter(|name| !OF_THE_WRITE.contains(name));
+        others.chain(unused.map(|(name, _)| name))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::super::split::Pieces;
+    use super::*;
+
+    fn read(text: impl AsRef<[u8]>) -> Result<(Vec<Record>, Vec<String>), String> {
+        let (mut records, mut losses) = (Vec::new(), Losses::default());
+        let mut pieces = Pieces::new(text.as_ref(), 1_000);
+        while let Some(piece) = pieces.next().unwrap() {
+            records.extend(parse(&piece, &mut losses)?);
+        }
+        Ok((records, losses.warnings()))
+    }
+
+    fn record(key: &[u8], value: &[u8]) -> Record {
+        Record {
+            key: key.into(),
+            value: value.into(),
+            ..Record::default()
+        }
+    }
+
+    #[test]
+    fn each_program_has_its_own_way_to_write_the_same_entry() {
+        for text in [
+            r#"{"key":"a","value":"80"}"#,
+            r#"{"key_base64":"YQ==","value_base64":"ODA="}"#,
+            r#"{"key":"a","value":"80","version":"01-02","content_type":null,"ttl_ms":null}"#,
+            r#"{"key":"a","value":"80","revision":2,"create_revision":2,"version":1,"lease":null}"#,
+            r#"{"key":"a","flags":0,"value":"ODA="}"#,
+            r#"{"key":"a","flags":"0","value":"ODA="}"#,
+            r#"[{"key":"a","flags":0,"value":"ODA="}]"#,
+            r#"{"key":"YQ==","create_revision":2,"mod_revision":2,"version":1,"value":"ODA="}"#,
+            r#"{"header":{"revision":4},"kvs":[{"key":"YQ==","value":"ODA="}],"count":1}"#,
+        ] {
+            let expected = (vec![record(b"a", b"80")], Vec::new());
+            assert_eq!(read(text).unwrap(), expected, "{text}");
+        }
+        let empty = read(r#"{"key":"/w==","mod_revision":2}"#).unwrap().0;
+        assert_eq!(empty, [record(b"\xff", b"")]);
+        assert_eq!(read(r#"{"header":{"revision":4}} []"#).unwrap().0, []);
+    }
+
+    #[test]
+    fn a_ttl_counts_and_what_is_lost_is_named() {
+        let (records, warnings) = read(
+            r#"{"key":"a","value":"80","ttl":"60s","colour":"red"}
+            {"key":"a","value":"","ttl_ms":9,"lease":"2a"}
+            {"key":"a","flags":42,"value":""}
+            {"kvs":[{"key":"YQ==","lease":7587899891125647367}],"more":true}"#,
+        )
+        .unwrap();
+        let lives: Vec<_> = records.iter().map(|it| (it.ttl_ms, it.lease)).collect();
+        let none = (None, None);
+        assert_eq!(
+            lives,
+            [(Some(60_000), None), (Some(9), Some(42)), none, none]
+        );
+        assert_eq!(warnings[0], "these fields are ignored: 'colour', 'flags'");
+        assert!(warnings[1].starts_with("1 of the entries had a lease"));
+        assert!(warnings[2].contains("--limit"));
+    }
+
+    #[test]
+    fn a_broken_record_is_told_with_the_place() {
+        for (text, told) in [
+            (&br#"{"key":"a""#[..], "at character 10"),
+            (b"key = 1", "expected value, at character 1"),
+            (b"\n{\n\"key\": a}", "expected value, in line 3"),
+            (b"\n{\"key\":\"gr\xfcn\"}", "line 2 is not UTF-8"),
+            (br#"{"value":"1"}"#, "missing field `key`"),
+            (br#"{"key":"a"}"#, "missing field `value`"),
+            (br#"{"key":"a","flags":0,"value":"8!"}"#, "not base64"),
+            (br#"{"key":"a","value":"","ttl":60}"#, "with a unit"),
+            (br#"{"key":"a","value":"","ttl":"0s"}"#, "at least 1ms"),
+            (br#"{"kvs":[]"#, "EOF"),
+        ] {
+            let why = read(text).unwrap_err();
+            assert!(why.contains(told), "{why}");
+        }
+    }
+}

@@ -1,0 +1,31 @@
+//! Progress: shows on a terminal how far an export or an import has come.
+
+use std::io::{self, IsTerminal, Write};
+use std::time::{Duration, Instant};
+
+/// Counts the entries that were exported or imported so far, and shows the count on a terminal.
+#[derive(Default)]
+pub(super) struct Progress {
+    pub(super) count: usize,
+    shown: Option<Instant>,
+}
+
+impl Progress {
+    pub(super) fn add(&mut self, count: usize) {
+        const SHOW_EVERY: Duration = Duration::from_millis(200);
+        self.count += count;
+        let now = Instant::now();
+        let shown = self.shown.get_or_insert(now);
+        if now.duration_since(*shown) >= SHOW_EVERY && io::stderr().is_terminal() {
+            *shown = now;
+            // Ignore the error: if stderr is closed, nobody needs the count.
+            let _ = write!(io::stderr(), "\r\x1b[K{} entries", self.count);
+        }
+    }
+
+    pub(super) fn clear(&self) {
+        if self.shown.is_some() && io::stderr().is_terminal() {
+            let _ = write!(io::stderr(), "\r\x1b[K");
+        }
+    }
+}
