@@ -2,7 +2,7 @@
 
 The stories with etcdctl 3.4 and 3.5 first run on three members of etcd, which proves that they are right. Then they
 run on three managers of dui, through a worker. `make-mirror` copies from each of them to the other. The tests of
-tooz are in its package. The show `etcd-e2e` has the tests of etcd-client for locks and elections.
+tooz are in its package. The show `etcd-clients` has the tests of etcd-client for locks and elections.
 """
 
 import shutil

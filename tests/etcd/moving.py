@@ -161,7 +161,7 @@ class Moving(unittest.TestCase):
         follower, value = dui.places[number], b"x" * (10 * 2**20 - 100)
         self.assertEqual(nodes.ask(follower, "PUT", "/v1/consistent/large", value)[0] // 100, 2)
         status, text = nodes.ask(follower, "PUT", "/v1/consistent/large", value + b"x" * 101)
-        self.assertEqual((status, b"10485760" in text), (413, True), text)
+        self.assertEqual((status, b"10485761 bytes" in text, b"10485760 bytes" in text), (413, True, True), text)
         puts = [{"request_put": {"key": coded(str(key))}} for key in range(2_001)]
         stores.call(follower, "kv/txn", {"success": puts[1:]})
         self.assertIn(b"too many", nodes.ask(follower, "POST", "/v3/kv/txn", json.dumps({"success": puts}))[1])

@@ -7,20 +7,20 @@
 //! configuration.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
-use std::str::FromStr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dui_api::{App, BadTls, Tls};
 use dui_client::rfc3339;
+use dui_node::limited;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use zeroize::Zeroizing;
 
 use crate::access::{others_write, permissions, unreadable, warn_of_owner};
 use crate::file_version::FileVersion;
-use crate::settings::Settings;
+use crate::settings::{MinVersion, Settings};
 use crate::signals::Signals;
 use crate::{keys, text_file};
 
@@ -28,25 +28,6 @@ use crate::{keys, text_file};
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// The node logs a warning when its certificate expires within this time.
 const REMINDER: Duration = Duration::from_secs(7 * 86_400);
-
-/// The value of `--tls-min-version`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum MinVersion {
-    Tls12,
-    Tls13,
-}
-
-impl FromStr for MinVersion {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text {
-            "1.2" | "TLS1.2" => Ok(Self::Tls12),
-            "1.3" | "TLS1.3" => Ok(Self::Tls13),
-            _ => Err(format!("expected 1.2 or 1.3, got '{text}'")),
-        }
-    }
-}
 
 /// The TLS files of a node.
 pub(crate) struct TlsFiles {
@@ -64,6 +45,7 @@ struct Paths {
     certificate: PathBuf,
     key: PathBuf,
     client_ca: Option<PathBuf>,
+    client_crl: Option<PathBuf>,
     min_version: MinVersion,
 }
 
@@ -76,8 +58,6 @@ impl TlsFiles {
     /// # Errors
     /// If a file cannot be used. The message gives the file and the reason.
     pub(crate) async fn open(settings: &Settings) -> Result<Option<(Self, Tls)>, String> {
-        let min_version = settings.tls_min_version.value.to_string().parse();
-        let min_version = min_version.map_err(|why| format!("--tls-min-version: {why}"))?;
         let certificate = settings.tls_cert.value.clone();
         let key = settings.tls_key.value.clone();
         let (Some(certificate), Some(key)) = (certificate, key) else {
@@ -88,7 +68,8 @@ impl TlsFiles {
             certificate,
             key,
             client_ca: settings.client_ca.value.clone(),
-            min_version,
+            client_crl: settings.client_crl.value.clone(),
+            min_version: settings.tls_min_version.value,
         };
         let (read, tls) = elsewhere(&paths, Paths::read).await?;
         let tls = tls?;
@@ -176,6 +157,7 @@ impl Paths {
             Some(&self.certificate),
             Some(&self.key),
             self.client_ca.as_ref(),
+            self.client_crl.as_ref(),
         ];
         let version = |path: &PathBuf| match fs::metadata(path) {
             Ok(found) => Ok(FileVersion::of(&found)),
@@ -198,19 +180,41 @@ impl Paths {
             MinVersion::Tls13 => Tls::new,
         };
         let tls = new(&certificate, &key, client_ca.as_ref().map(|it| &it[..]));
-        tls.map_err(|bad| {
+        let tls = tls.map_err(|bad| {
             let path = match bad {
                 BadTls::Certificate(_) => &self.certificate,
                 BadTls::Key(_) => &self.key,
                 BadTls::ClientCa(_) => self.client_ca.as_ref().unwrap_or(&self.certificate),
             };
             format!("{}: {bad}", path.display())
-        })
+        })?;
+        let Some(path) = &self.client_crl else {
+            return Ok(tls);
+        };
+        let revoking = tls.revoking(&trusted(path, revocations)?);
+        revoking.map_err(|why| format!("{}: {why}", path.display()))
+    }
+}
+
+fn text(path: &Path) -> Result<Zeroizing<Vec<u8>>, String> {
+    trusted(path, text_file::read_pem)
+}
+
+/// Reads a revocation list, which is DER or PEM.
+fn revocations(file: File) -> io::Result<Zeroizing<Vec<u8>>> {
+    /// Room for about 400,000 revoked certificates.
+    const BYTES_MAX: u64 = 16 << 20;
+    let mut bytes = Zeroizing::new(Vec::new());
+    limited(file, BYTES_MAX).read_to_end(&mut bytes)?;
+    match **bytes {
+        // A sequence of ASN.1 with a long length.
+        [0x30, 0x81..=0x84, ..] => Ok(bytes),
+        _ => text_file::read_pem(&bytes[..]),
     }
 }
 
 /// Reads a file. Returns an error if other users can write it.
-fn text(path: &Path) -> Result<Zeroizing<Vec<u8>>, String> {
+fn trusted<T>(path: &Path, read: fn(File) -> io::Result<T>) -> Result<T, String> {
     let place = path.display();
     let failed = |error: io::Error| format!("cannot read {place}: {}", unreadable(path, &error));
     let file = File::open(path).map_err(failed)?;
@@ -222,7 +226,7 @@ fn text(path: &Path) -> Result<Zeroizing<Vec<u8>>, String> {
         ));
     }
     warn_of_owner(path, &found);
-    text_file::read_pem(file).map_err(failed)
+    read(file).map_err(failed)
 }
 
 /// Logs a warning if every user of this machine can read the private key file.

@@ -141,6 +141,7 @@ fn explained(error: &rustls::Error) -> String {
             alert @ (AlertDescription::BadCertificate
             | AlertDescription::UnsupportedCertificate
             | AlertDescription::CertificateExpired
+            | AlertDescription::CertificateRevoked
             | AlertDescription::CertificateUnknown
             | AlertDescription::UnknownCA),
         ) => format!(

@@ -86,7 +86,7 @@ impl Parts {
                 Some(Ok(frame)) => {
                     if let Ok(part) = frame.into_data() {
                         let room = self.room.checked_sub(part.len());
-                        self.room = room.ok_or_else(|| too_large(self.bytes_max))?;
+                        self.room = room.ok_or_else(|| self.too_large(part.len()))?;
                         self.pace.pass(part.len());
                         return Ok(Some(part));
                     }
@@ -99,11 +99,17 @@ impl Parts {
         }
         Ok(None)
     }
-}
 
-fn too_large(bytes_max: usize) -> Refusal {
-    let detail = format!(
-        "the body is larger than this route accepts ({bytes_max} bytes): store large data elsewhere and send a reference to it"
-    );
-    Refusal::new(Code::BodyTooLarge, detail)
+    /// The refusal of a body whose latest part, of `bytes`, has no room.
+    fn too_large(&self, bytes: usize) -> Refusal {
+        let (bytes_max, read) = (self.bytes_max, self.bytes_max - self.room + bytes);
+        let size = match self.body.size_hint().exact() {
+            Some(rest) => format!("{} bytes", rest.saturating_add(read as u64)),
+            None => format!("{read} bytes or more"),
+        };
+        let detail = format!(
+            "the body has {size}, and is larger than this route accepts ({bytes_max} bytes): store large data elsewhere and send a reference to it"
+        );
+        Refusal::new(Code::BodyTooLarge, detail)
+    }
 }

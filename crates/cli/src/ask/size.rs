@@ -1,6 +1,6 @@
 //! Size: refuses a key or a value that no node accepts, and names its size and the limit.
 //!
-//! A node stops reading at its limit, so it cannot tell the size.
+//! A node stops reading at its limit, and a client that is still sending may miss its answer.
 
 use std::io::{self, Read};
 

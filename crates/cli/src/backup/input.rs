@@ -18,7 +18,7 @@ pub(super) enum Input {
     /// A backup of dui, from its first byte.
     Backup(Box<dyn Read + Send>),
     /// What a snapshot of etcd holds.
-    Snapshot(SnapshotContent),
+    Snapshot(Box<SnapshotContent>),
 }
 
 /// Opens `path`, or stdin for "-". A snapshot is read whole.
@@ -58,7 +58,7 @@ pub(super) fn open(path: &Path) -> Result<Input, Failure> {
     let content = SnapshotFile(file).read(|done| bar.show("reading", done, ""));
     bar.clear();
     let content = content.map_err(|bad| Failure::failed(format!("{name}: {bad}")))?;
-    Ok(Input::Snapshot(content))
+    Ok(Input::Snapshot(Box::new(content)))
 }
 
 /// Says what a file is that cannot be restored, and what to do.

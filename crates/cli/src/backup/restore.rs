@@ -41,7 +41,7 @@ pub(crate) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
             for caveat in input::caveats(&content) {
                 let _ = writeln!(io::stderr(), "warning: {caveat}");
             }
-            Box::new(as_backup(content, &client).await?)
+            Box::new(as_backup(*content, &client).await?)
         }
     };
     let progress = Arc::new(Mutex::new((Title::default(), Bar::new())));

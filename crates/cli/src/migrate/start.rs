@@ -1,5 +1,6 @@
 //! Start: connects to both sides, and decides whether and from where a migration may begin.
 
+use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -16,6 +17,7 @@ use crate::args::EtcdArgs;
 use crate::ask::{client, client_at};
 use crate::failure::Failure;
 use crate::text::Text;
+use crate::text_file;
 
 /// The gRPC codes with which a node declines to adopt entries: the role is too low, a manager is
 /// too old, or the leader is.
@@ -58,7 +60,7 @@ fn login(args: &EtcdArgs) -> Result<Option<Login>, Failure> {
 
 /// The first line of a file.
 fn password_in(path: &Path) -> Result<Zeroizing<String>, Failure> {
-    let text = std::fs::read_to_string(path);
+    let text = File::open(path).and_then(|file| text_file::read(file, 64 << 10));
     let text =
         text.map_err(|error| Failure::failed(format!("cannot read {}: {error}", path.display())))?;
     Ok(Zeroizing::new(

@@ -34,6 +34,25 @@ impl Value for ClientUrl {
     }
 }
 
+/// The value of `--tls-min-version`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum MinVersion {
+    Tls12,
+    Tls13,
+}
+
+impl Value for MinVersion {
+    const EXPECTED: &'static str = "1.2 or 1.3";
+
+    fn parse(text: &str) -> Result<Self, String> {
+        match text {
+            "1.2" | "TLS1.2" => Ok(Self::Tls12),
+            "1.3" | "TLS1.3" => Ok(Self::Tls13),
+            _ => Err(unlike(Self::EXPECTED, text)),
+        }
+    }
+}
+
 /// The value of `--max-request-bytes`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RequestBytes(pub(crate) usize);

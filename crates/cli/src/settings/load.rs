@@ -237,6 +237,9 @@ fn check_together(settings: &Settings) -> Result<(), Vec<String>> {
     if certificate.is_some() != key.is_some() {
         problems.push("--tls-cert and --tls-key belong together: pass both or neither".into());
     }
+    if settings.client_crl.value.is_some() && settings.client_ca.value.is_none() {
+        problems.push("--client-crl needs the authorities: pass --client-ca, too".into());
+    }
     if settings.client_ca.value.is_some() && !(has_tokens && certificate.is_some()) {
         problems.push(
             "--client-ca needs TLS, and a token file that says what each client may do: pass \

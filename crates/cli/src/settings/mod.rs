@@ -17,6 +17,7 @@ mod table;
 mod unknown;
 mod value;
 
+pub(crate) use etcd::MinVersion;
 pub(crate) use hint::as_variables;
 #[cfg(test)]
 pub(crate) use load::load;

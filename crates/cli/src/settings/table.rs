@@ -7,7 +7,7 @@ use std::time::Duration;
 use dui_node::PeerPlace;
 use dui_node::core::{ClusterName, NodeName, Role};
 
-use super::etcd::{ClientUrl, Interval, RequestBytes, TxnOps};
+use super::etcd::{ClientUrl, Interval, MinVersion, RequestBytes, TxnOps};
 use super::source::{Raw, Sourced};
 use super::value::{
     AdvertiseAddress, Ahead, AlarmClears, BindAddress, Compaction, Discovery, Expected, Life,
@@ -222,7 +222,10 @@ settings! {
         "PEM file with the certificate authorities that sign client certificates. A client can \
          then present a certificate instead of a token. The line role:NAME:cert in --token-file \
          sets the role of the client named NAME.";
-    "tls-min-version" tls_min_version: ClusterName = "1.3", "VERSION",
+    "client-crl" client_crl: Option<PathBuf> = "", "FILE",
+        "DER or PEM file with revocation lists of the authorities in --client-ca. The node refuses \
+         the certificates in them, and reloads the file when it changes.";
+    "tls-min-version" tls_min_version: MinVersion = "1.3", "VERSION",
         "The oldest version of TLS that the client port accepts: 1.2 or 1.3. You can also write \
          TLS1.2 or TLS1.3, as for etcd.";
     "metrics-token" metrics_token: bool = "false", "",

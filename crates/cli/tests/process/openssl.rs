@@ -203,3 +203,46 @@ tlzwWyABMAoGCCqGSM49BAMCA0gAMEUCIQD+EPHo460V3jk83AWy3ozlaa+0Nyob
 iMhpwxU0+NHj5QIgKMZMo0bh5LJkZAzej9cIyEKXVfiRCZ9VptZo30gsy3A=
 -----END CERTIFICATE-----
 ";
+
+#[test]
+fn a_certificate_is_refused_once_a_revocation_list_has_it() {
+    let place = Place::new();
+    place.write("tokens", "read:*:cert");
+    place.write("index", "");
+    place.write("number", "01");
+    place.write("client", "extendedKeyUsage=clientAuth");
+    place.write(
+        "ca.conf",
+        "[ca]\ndefault_ca=a\n[a]\ndatabase=index\ncrlnumber=number\ndefault_md=sha256",
+    );
+    place.openssl(&format!(
+        "req -x509 {EC} -subj /CN=ca -keyout ca.key -out ca.pem"
+    ));
+    for name in ["good", "lost"] {
+        place.openssl(&format!(
+            "req {EC} -subj /CN={name} -keyout {name}.key -out csr"
+        ));
+        place.openssl(&format!(
+            "x509 -req -in csr -CA ca.pem -CAkey ca.key -extfile client -out {name}.pem"
+        ));
+    }
+    let ca = "ca -config ca.conf -cert ca.pem -keyfile ca.key";
+    place.openssl(&format!("{ca} -gencrl -crldays 1 -out crl"));
+    let files = "--tls-cert node.pem --tls-key node.key --client-ca ca.pem --token-file tokens";
+    let node = Node::start(&mut place.run(&format!("{files} --client-crl crl")));
+    let ask = |name: &str| {
+        let words =
+            format!("members --ca-file node.pem --client-cert {name}.pem --client-key {name}.key");
+        place.ask(&port(&node), &words)
+    };
+    assert!(ask("lost").status.success());
+    place.openssl(&format!("{ca} -revoke lost.pem"));
+    place.openssl(&format!("{ca} -gencrl -crldays 1 -out crl.pem"));
+    place.openssl("crl -in crl.pem -outform DER -out crl");
+    crate::cluster::eventually("the new list counts", || {
+        stderr(&ask("lost"))
+            .contains("CertificateRevoked")
+            .then_some(())
+    });
+    assert!(ask("good").status.success());
+}

@@ -11,10 +11,11 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dui_client::rfc3339;
 use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
-use rustls::sign::SingleCertAndKey;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
 use rustls::{RootCertStore, ServerConfig, SupportedProtocolVersion};
 use webpki::{EndEntityCert, KeyUsage};
@@ -32,7 +33,15 @@ pub struct Tls {
     /// Checks the certificates of clients. `None` if clients cannot use
     /// certificates.
     clients: Option<Arc<dyn ClientCertVerifier>>,
+    parts: Arc<Parts>,
     expires_at: SystemTime,
+}
+
+/// What the settings are made from.
+struct Parts {
+    pair: Arc<CertifiedKey>,
+    versions: Vec<&'static SupportedProtocolVersion>,
+    roots: Option<Arc<RootCertStore>>,
 }
 
 impl Tls {
@@ -76,8 +85,7 @@ impl Tls {
         client_ca: Option<&[u8]>,
         versions: &[&'static SupportedProtocolVersion],
     ) -> Result<Self, BadTls> {
-        let provider = Arc::new(provider());
-        let pair = pair(certificate, key, &provider)?;
+        let pair = pair(certificate, key, &provider())?;
         let expires_at = expiry(&pair.cert[0]).map_err(|why| {
             BadTls::Certificate(format!("its first certificate cannot be read ({why})"))
         })?;
@@ -87,22 +95,65 @@ impl Tls {
             let why = format!("the certificate expired on {since}: renew it");
             return Err(BadTls::Certificate(why));
         }
+        let roots = client_ca.map(authorities).transpose();
+        let parts = Parts {
+            pair: Arc::new(pair),
+            versions: versions.into(),
+            roots: roots.map_err(BadTls::ClientCa)?.map(Arc::new),
+        };
+        Self::of(Arc::new(parts), Vec::new(), expires_at).map_err(BadTls::ClientCa)
+    }
+
+    /// Refuses the client certificates in these revocation lists, which are DER or PEM. As in etcd,
+    /// a list does not expire, and an authority needs none.
+    ///
+    /// # Errors
+    /// Why the lists cannot be used.
+    pub fn revoking(self, lists: &[u8]) -> Result<Self, String> {
+        let mut all: Vec<_> = (CertificateRevocationListDer::pem_slice_iter(lists))
+            .collect::<Result<_, _>>()
+            .map_err(|why| format!("it is damaged ({why})"))?;
+        if all.is_empty() {
+            all.push(lists.to_vec().into());
+        }
+        Self::of(self.parts, all, self.expires_at).map_err(|why| {
+            format!(
+                "expected a revocation list of version 2, as DER or with BEGIN X509 CRL ({why})"
+            )
+        })
+    }
+
+    fn of(
+        parts: Arc<Parts>,
+        revoked: Vec<CertificateRevocationListDer<'static>>,
+        expires_at: SystemTime,
+    ) -> Result<Self, String> {
+        let provider = Arc::new(provider());
         let builder = ServerConfig::builder_with_provider(provider.clone());
-        let builder = builder.with_protocol_versions(versions);
+        let builder = builder.with_protocol_versions(&parts.versions);
         let builder = builder.expect("the provider has ciphers of both versions");
-        let clients = client_ca.map(|text| verifier(text, provider));
-        let clients = clients.transpose().map_err(BadTls::ClientCa)?;
+        let clients = parts.roots.clone().map(|roots| {
+            let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider);
+            let verifier = verifier
+                .with_crls(revoked)
+                .allow_unknown_revocation_status();
+            // A client certificate is optional, because a client can use a token instead.
+            verifier.allow_unauthenticated().build()
+        });
+        let clients = clients.transpose().map_err(|why| why.to_string())?;
         let builder = match &clients {
             None => builder.with_no_client_auth(),
             Some(verifier) => builder.with_client_cert_verifier(verifier.clone()),
         };
-        let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(pair)));
+        let pair = SingleCertAndKey::from(parts.pair.clone());
+        let mut config = builder.with_cert_resolver(Arc::new(pair));
         config.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).into();
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
         Ok(Self {
             config: Arc::new(config),
             clients,
+            parts,
             expires_at,
         })
     }
@@ -141,19 +192,6 @@ impl fmt::Debug for Tls {
 )]
 fn provider() -> CryptoProvider {
     ring::default_provider()
-}
-
-/// Creates the verifier for client certificates, from the CA certificates in a PEM
-/// file.
-fn verifier(
-    text: &[u8],
-    provider: Arc<CryptoProvider>,
-) -> Result<Arc<dyn ClientCertVerifier>, String> {
-    let roots = Arc::new(authorities(text)?);
-    let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider);
-    // A client certificate is optional, because a client can use a token instead.
-    let verifier = verifier.allow_unauthenticated().build();
-    verifier.map_err(|why| why.to_string())
 }
 
 fn authorities(text: &[u8]) -> Result<RootCertStore, String> {
