@@ -137,9 +137,32 @@ class Moving(unittest.TestCase):
         with subprocess.Popen(["cat", own], stdout=subprocess.PIPE) as pipe:
             _, dui = self.restore("-", stdin=pipe.stdout)
         self.continues(dui, before, old_revision)
-        self.succeed(peers.etcdctl(), "snapshot", "restore", own, "--data-dir", self.stage.dir / "etcd-21020")
+        etcdutl = [peers.unpacked_etcd() / "etcdutl", "snapshot", "restore", own, "--data-dir"]
+        self.succeed(*etcdutl, self.stage.dir / "etcd-21020")
         back = self.etcd(peers.etcd(), 21_020)
         self.assertEqual((entries(back), revision(back)), (before, old_revision))
+        self.succeed(*etcdutl, self.stage.dir / "etcd-21030", "--bump-revision", 10**9, "--mark-compacted")
+        self.succeed(peers.etcdctl(), "--endpoints", self.etcd(peers.etcd(), 21_030), "snapshot", "save", own)
+        self.assertIn(f"at revision {old_revision + 10**9}", self.succeed(self.stage.binary, "backup", "--verify", own))
+
+    def test_a_migration_spares_the_locks_of_dui_and_renews_the_leases_that_etcd_has_already(self):
+        etcd, dui = self.etcd(peers.etcd()), Flagged(self.stage, 1)
+        dui.leader()
+        for place in (etcd, dui.places[0]):
+            stores.call(place, "lease/grant", {"ID": LEASE, "TTL": 600})
+        stores.call(dui.places[0], "lock/lock", {"name": coded("job"), "lease": LEASE})
+        command = [self.stage.binary, "migrate", "etcd", etcd, "--addr", dui.places[0], "--json"]
+        self.assertIn("has entries already", run(*command).stderr)
+
+        def left():
+            return int(stores.call(etcd, "lease/timetolive", {"ID": LEASE})["TTL"])
+        moving = stores.Running(self.stage, [*command, "--back"])
+        self.assertEqual([moving.result()["phase"] for _ in range(2)], ["copied", "follows"])
+        net.wait_for("some time of the lease has passed", lambda: left() < 596, PATIENCE_S)
+        moving.process.signal(signal.SIGTERM)
+        self.assertEqual([moving.result()["phase"] for _ in range(2)], ["moved", "equal"])
+        self.assertGreaterEqual(left(), 596)
+        self.assertEqual([entry["lease"] for entry in entries(etcd)], [LEASE])
 
     def test_a_dead_voter_keeps_its_advertised_url_and_fails_the_health_check(self):
         dui = Flagged(self.stage, 3, "--advertise-client-url", "http://localhost:{}")
@@ -162,13 +185,14 @@ class Moving(unittest.TestCase):
         self.assertEqual(nodes.ask(follower, "PUT", "/v1/consistent/large", value)[0] // 100, 2)
         status, text = nodes.ask(follower, "PUT", "/v1/consistent/large", value + b"x" * 101)
         self.assertEqual((status, b"10485761 bytes" in text, b"10485760 bytes" in text), (413, True, True), text)
+        self.assertIn(b"allows 10485760", nodes.ask(follower, "PUT", "/v1/consistent/large", value + b"x" * 99)[1])
         puts = [{"request_put": {"key": coded(str(key))}} for key in range(2_001)]
         stores.call(follower, "kv/txn", {"success": puts[1:]})
         self.assertIn(b"too many", nodes.ask(follower, "POST", "/v3/kv/txn", json.dumps({"success": puts}))[1])
         dui.members[number].kill()
         dui.start(number)
         dui.leader()
-        self.assertEqual(nodes.ask(follower, "GET", "/v1/consistent/large")[1], value)
+        self.assertTrue(json.loads(nodes.ask(follower, "GET", "/v1/consistent/large")[1])["value"] == value.decode())
 
 
 if __name__ == "__main__":

@@ -6,7 +6,7 @@ use std::num::NonZeroU32;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use dui_etcd::{ClientPort, Etcd, Login};
+use dui_etcd::{ClientPort, Etcd, Handled, Login};
 use dui_node::{Budget, Consumer, Full, Handle, HandleError, LeaveOutcome, Shares};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep_until};
@@ -72,6 +72,7 @@ struct Shared {
     failures: Failures,
     rates: Option<Rates>,
     requests: Requests,
+    handled: Handled,
     tokenless: Budget,
     /// Counts the open event streams.
     watchers: Mutex<Shares>,
@@ -111,6 +112,7 @@ impl App {
             failures: Failures::default(),
             rates: settings.requests_per_second.map(Rates::new),
             requests: Requests::default(),
+            handled: Handled::default(),
             tokenless: Budget::new(TOKENLESS_BYTES_MAX),
             watchers: Mutex::default(),
             watchers_max,
@@ -287,6 +289,11 @@ impl App {
     /// The counters of answered requests.
     pub(crate) fn requests(&self) -> &Requests {
         &self.0.requests
+    }
+
+    /// The counters of gRPC calls that have ended.
+    pub(crate) fn handled(&self) -> &Handled {
+        &self.0.handled
     }
 
     /// Reserves a slot for one more open stream. Dropping the returned value frees the

@@ -196,6 +196,8 @@ pub(crate) fn unguarded(app: App) -> Router {
 pub fn health_router(app: App) -> Router {
     health_routes()
         .route("/livez", get(health::as_etcd))
+        .route("/livez/{check}", get(health::as_etcd))
+        .route("/readyz/{check}", get(health::as_etcd))
         .route("/health", get(health::as_etcd))
         .fallback(no_probe)
         .method_not_allowed_fallback(wrong_method)

@@ -6,9 +6,9 @@
 const OBJECT_ID: u8 = 0x06;
 const SEQUENCE: u8 = 0x30;
 const SET: u8 = 0x31;
-/// The string types that are also valid UTF-8: UTF8String, PrintableString and
-/// IA5String.
-const TEXTS: [u8; 3] = [0x0c, 0x13, 0x16];
+/// The string types that are also valid UTF-8: UTF8String, PrintableString, IA5String, and
+/// T61String if it has only ASCII. OpenSSL may choose the last for a name with `_`.
+const TEXTS: [u8; 4] = [0x0c, 0x13, 0x16, 0x14];
 
 /// The id of the common name: `id-at-commonName`, 2.5.4.3.
 const COMMON_NAME: [u8; 3] = [0x55, 0x04, 0x03];
@@ -74,7 +74,7 @@ mod tests {
     #[test]
     fn the_common_name_is_found_among_the_other_parts_of_a_subject() {
         let organisation = part(10, TEXTS[0], &"o".repeat(200));
-        for (tag, name) in TEXTS.into_iter().zip(["ops", "gr\u{fc}n", ""]) {
+        for (tag, name) in TEXTS.into_iter().zip(["ops", "gr\u{fc}n", "", "graf_ana"]) {
             let subject = [organisation.clone(), part(3, tag, name)].concat();
             assert_eq!(common_name(&subject), Some(name));
         }

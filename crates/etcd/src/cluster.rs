@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,29 +19,6 @@ use crate::service::{Etcd, stopped};
 
 /// The longest time to wait for the members to report their client addresses.
 const QUERY_TIME: Duration = Duration::from_secs(1);
-/// The longest URL that a node remembers, in bytes.
-const URL_BYTES_MAX: usize = 512;
-
-/// The client URLs that a node knows.
-#[derive(Debug, Default)]
-pub(crate) struct ClientUrls {
-    /// The URL of this node, if its operator has named one.
-    advertised: OnceLock<String>,
-    of_voters: Mutex<BTreeMap<NodeId, String>>,
-}
-
-impl ClientUrls {
-    fn note(&self, id: NodeId, url: &[u8]) {
-        if let (1..=URL_BYTES_MAX, Ok(url)) = (url.len(), str::from_utf8(url)) {
-            self.of_voters().insert(id, url.into());
-        }
-    }
-
-    fn of_voters(&self) -> MutexGuard<'_, BTreeMap<NodeId, String>> {
-        let known = self.of_voters.lock();
-        known.unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 impl Etcd {
     /// Sets the URL under which the member list shows this node. The default has the node's IP

@@ -85,14 +85,21 @@ impl Etcd {
         if wants_leader && !self.service().has_leader().await {
             return Problem::NoLeader.status().into_http();
         }
+        // Tonic keeps the buffer of an inflated message, and no budget counts it.
+        let encoding = request.headers().get("grpc-encoding");
+        let bytes_max = match encoding.is_some_and(|it| it != "identity") {
+            true => memory::FREE_BYTES,
+            false => self.limits().message_bytes(),
+        };
         let call = Call {
             etcd: self.clone(),
             method,
             wants_leader,
+            bytes_max,
         };
         let mut grpc = Grpc::new(Raw)
             .accept_compressed(CompressionEncoding::Gzip)
-            .max_decoding_message_size(self.limits().message_bytes());
+            .max_decoding_message_size(bytes_max);
         // Box this large future, so that it does not enlarge the future of unary calls.
         Box::pin(grpc.streaming(call, request)).await
     }
@@ -210,6 +217,7 @@ struct Call {
     etcd: Etcd,
     method: &'static Method,
     wants_leader: bool,
+    bytes_max: usize,
 }
 
 type Answer<T> = Pin<Box<dyn Future<Output = Result<tonic::Response<T>, Status>> + Send>>;
@@ -224,9 +232,9 @@ impl StreamingService<Bytes> for Call {
             etcd,
             method,
             wants_leader,
+            bytes_max,
         } = self.clone();
         Box::pin(async move {
-            let bytes_max = etcd.limits().message_bytes();
             let translated = move |error| match is_too_long(&error) {
                 true => too_long(bytes_max),
                 false => error,

@@ -14,6 +14,7 @@ mod auth;
 mod backup;
 mod caller;
 mod calls;
+mod client_urls;
 mod cluster;
 mod codec;
 mod direct;

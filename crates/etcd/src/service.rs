@@ -13,9 +13,8 @@ use dui_node::{Budget, Consumer, Handle, HandleError};
 use tonic::Status;
 
 use crate::caller::Caller;
-use crate::cluster::ClientUrls;
+use crate::client_urls::ClientUrls;
 use crate::error::Problem;
-use crate::handled::Handled;
 use crate::tunnels::Tunnels;
 
 /// The longest time to wait for a leader and a response.
@@ -42,7 +41,6 @@ struct Shared {
     tunnels: Arc<Tunnels>,
     settings: Settings,
     urls: ClientUrls,
-    handled: Handled,
 }
 
 /// A function that checks a login. Its arguments are the user name, the token and the
@@ -89,7 +87,6 @@ impl Etcd {
             tunnels,
             settings,
             urls: ClientUrls::default(),
-            handled: Handled::default(),
         });
         Self {
             shared,
@@ -157,11 +154,6 @@ impl Etcd {
     /// The client URLs of this node and of the voters.
     pub(crate) fn urls(&self) -> &ClientUrls {
         &self.shared.urls
-    }
-
-    /// The counters of the gRPC calls that this node has answered.
-    pub fn handled(&self) -> &Handled {
-        &self.shared.handled
     }
 
     /// The memory budget of the node for requests and responses.

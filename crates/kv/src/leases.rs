@@ -100,20 +100,21 @@ impl Leases {
         Ok(LeaseTtl { id, ttl })
     }
 
-    /// Takes over a lease of another store. It replaces a lease with the same id.
+    /// Takes over a lease of another store. It replaces a lease with the same id, but never ends
+    /// earlier than that one: its holder may have renewed it here.
     pub(crate) fn adopt(&mut self, adopted: &AdoptedLease, now_ms: u64) -> Result<(), Error> {
         let AdoptedLease { id, ttl, left } = *adopted;
+        let promised_ms = self.get(id).map_or(0, |own| own.ends_ms);
         self.remove(id);
         let LeaseTtl { ttl, .. } = self.grant(id, ttl, now_ms)?;
-        if (1..ttl).contains(&left) {
-            self.remove(id);
-            self.add(Lease {
-                id,
-                ttl,
-                ends_ms: end(left, now_ms),
-                granted_ms: now_ms,
-            });
-        }
+        let left = if (1..ttl).contains(&left) { left } else { ttl };
+        self.remove(id);
+        self.add(Lease {
+            id,
+            ttl,
+            ends_ms: end(left, now_ms).max(promised_ms),
+            granted_ms: now_ms,
+        });
         Ok(())
     }
 

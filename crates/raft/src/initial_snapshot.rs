@@ -166,7 +166,7 @@ mod tests {
         assert_eq!(agreed.voters(), [ANN]);
         assert_eq!(agreed.state.origins(), [OLD]);
         assert_eq!(agreed.state.members().len(), 1, "nothing is lost");
-        assert!(agreed.state.revision() >= WALL_MS << 10);
+        assert!(Some(agreed.state.revision()) >= dui_managers::state::revision_after(0, WALL_MS));
         let elected = Command::Elected {
             leader: ANN,
             term,

@@ -40,7 +40,7 @@ const REFUSED: &[(Error, Code, &str)] = &[
     (
         Error::TooLarge,
         Code::BodyTooLarge,
-        "the write is larger than --max-request-bytes allows (by default 1.5 MiB): store it elsewhere and write a reference to it",
+        "the write is larger than the --max-request-bytes of the leader: store it elsewhere and write a reference to it",
     ),
     (
         Error::TooManyOperations,
@@ -102,10 +102,20 @@ pub(crate) struct OnceHeader {
 /// Makes a change. If the request has an id, the managers execute it only once, even if the client
 /// retries it.
 pub(super) async fn write(app: &App, change: Change, once: Once) -> Result<Response, Refusal> {
-    app.service()
-        .change(once.mark(change))
-        .await
-        .map_err(unwritten)
+    make(app.service(), change, once).await
+}
+
+async fn make(service: &Service, change: Change, once: Once) -> Result<Response, Refusal> {
+    let (bytes, bytes_max) = (change.encoded_len(), service.limits().request_bytes());
+    match service.change(once.mark(change)).await {
+        Err(service::Error::Refused(Error::TooLarge)) if bytes > bytes_max => {
+            let detail = format!(
+                "the write has about {bytes} bytes, and --max-request-bytes allows {bytes_max}: store large data elsewhere and write a reference to it"
+            );
+            Err(Refusal::new(Code::BodyTooLarge, detail))
+        }
+        made => made.map_err(unwritten),
+    }
 }
 
 /// The same as [`write`], for a transaction.
@@ -114,8 +124,8 @@ pub(super) async fn transact(
     txn: TxnRequest,
     once: Once,
 ) -> Result<TxnOutcome, Refusal> {
-    let response = service.change(once.mark(Change::Txn(txn))).await;
-    response.and_then(TxnOutcome::try_from).map_err(unwritten)
+    let response = make(service, Change::Txn(txn), once).await?;
+    response.try_into().map_err(unwritten)
 }
 
 /// The refusal of a request that the client can safely send again.

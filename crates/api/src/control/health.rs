@@ -159,7 +159,7 @@ pub(crate) async fn scrape(State(app): State<App>) -> Result<impl IntoResponse, 
         auth_failures: app.failures().counts(),
         budget: handle.budget().clone(),
         process: metrics::Process::read(),
-        etcd: metrics::EtcdFacts::of(handle, app.etcd()).await,
+        etcd: metrics::EtcdFacts::of(handle, app.handled()).await,
         backups: app.backups(),
     };
     let text = metrics::text(&scraped);

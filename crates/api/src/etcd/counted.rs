@@ -51,7 +51,7 @@ impl Counted {
 
 impl Drop for Counted {
     fn drop(&mut self) {
-        self.app.etcd().handled().note(self.method, self.code);
+        self.app.handled().note(self.method, self.code);
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use dui_etcd::{Etcd, HandledCalls};
+use dui_etcd::{Handled, HandledCalls};
 use dui_node::consistent::Place;
 use dui_node::{GroupInfo, Handle};
 
@@ -24,7 +24,7 @@ pub(crate) struct EtcdFacts {
 }
 
 impl EtcdFacts {
-    pub(crate) async fn of(handle: &Handle, etcd: &Etcd) -> Self {
+    pub(crate) async fn of(handle: &Handle, handled: &Handled) -> Self {
         let consistent = handle.consistent();
         let store = consistent.copy().map(|store| {
             vec![
@@ -60,7 +60,7 @@ impl EtcdFacts {
             leader_changes: consistent.leader_changes(),
             failed_writes: consistent.failed_writes(),
             store: store.unwrap_or_default(),
-            handled: etcd.handled().counts(),
+            handled: handled.counts(),
         }
     }
 }
@@ -71,7 +71,10 @@ impl Page {
         let leader = facts.leader.filter(|_| is_led);
         let help = "1 while this node knows a leader that takes requests.";
         let has_leader = u8::from(leader.is_some());
-        self.one("etcd_server_has_leader", "gauge", help, has_leader);
+        // Only a member of the group notices that a living leader has lost its majority.
+        if group.is_some() || leader.is_none() {
+            self.one("etcd_server_has_leader", "gauge", help, has_leader);
+        }
         let (help, leads) = ("1 while this node leads.", leader == Some(Place::Here));
         self.one("etcd_server_is_leader", "gauge", help, u8::from(leads));
         let name = "etcd_server_leader_changes_seen_total";

@@ -106,7 +106,7 @@ pub(crate) fn text(scraped: &Scraped) -> String {
     page.family(name, "histogram", help);
     page.histogram(name, &[], &counters.round_trips);
     if let Some(backups) = &scraped.backups {
-        let help = "Time since the newest scheduled backup; without one, since the node's start.";
+        let help = "Time since the newest scheduled backup; without one, the age of its directory.";
         let age = backups.newest.elapsed().unwrap_or_default().as_secs();
         page.one("dui_backup_age_seconds", "gauge", help, age);
         let help = "Scheduled backups that have failed.";

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{self, Cursor, Read};
 use std::path::Path;
+use std::time::SystemTime;
 
 use dui_etcd::{SnapshotContent, SnapshotFile, is_snapshot};
 use dui_node::consensus::backup::is_backup;
@@ -17,8 +18,8 @@ const BEGINNING_BYTES: u64 = 512;
 pub(super) enum Input {
     /// A backup of dui, from its first byte.
     Backup(Box<dyn Read + Send>),
-    /// What a snapshot of etcd holds.
-    Snapshot(Box<SnapshotContent>),
+    /// What a snapshot of etcd holds, and when its file was written.
+    Snapshot(Box<SnapshotContent>, SystemTime),
 }
 
 /// Opens `path`, or stdin for "-". A snapshot is read whole.
@@ -48,7 +49,12 @@ pub(super) fn open(path: &Path) -> Result<Input, Failure> {
         return Ok(Input::Backup(Box::new(whole)));
     }
     // The pages of a snapshot are in no order, so a pipe is first copied to a file.
-    let file = match file.filter(|it| it.metadata().is_ok_and(|it| it.file_type().is_file())) {
+    let found = file.as_ref().map(File::metadata).transpose();
+    let found = found.map_err(|error| failed("read", error))?;
+    let found = found.filter(|it| it.file_type().is_file());
+    let written = found.as_ref().and_then(|it| it.modified().ok());
+    let written = written.unwrap_or_else(SystemTime::now);
+    let file = match file.filter(|_| found.is_some()) {
         Some(file) => file,
         None => tempfile::tempfile()
             .and_then(|mut copy| io::copy(&mut whole, &mut copy).map(|_| copy))
@@ -58,7 +64,7 @@ pub(super) fn open(path: &Path) -> Result<Input, Failure> {
     let content = SnapshotFile(file).read(|done| bar.show("reading", done, ""));
     bar.clear();
     let content = content.map_err(|bad| Failure::failed(format!("{name}: {bad}")))?;
-    Ok(Input::Snapshot(Box::new(content)))
+    Ok(Input::Snapshot(Box::new(content), written))
 }
 
 /// Says what a file is that cannot be restored, and what to do.

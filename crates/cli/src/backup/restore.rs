@@ -4,6 +4,7 @@
 
 use std::io::{self, Cursor, Read, Write};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use dui_client::{Client, RecoveredCluster};
 use dui_etcd::SnapshotContent;
@@ -37,11 +38,11 @@ pub(crate) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let client = client_of_one(&args.ask)?;
     let file = match input::open(&args.file)? {
         Input::Backup(file) => file,
-        Input::Snapshot(content) => {
+        Input::Snapshot(content, written) => {
             for caveat in input::caveats(&content) {
                 let _ = writeln!(io::stderr(), "warning: {caveat}");
             }
-            Box::new(as_backup(*content, &client).await?)
+            Box::new(as_backup(*content, written, &client).await?)
         }
     };
     let progress = Arc::new(Mutex::new((Title::default(), Bar::new())));
@@ -58,6 +59,12 @@ pub(crate) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
         entries_revision: entries_revision(&client).await,
     };
     Screen::stdout().answer(args.json, &restored, || restored.text())?;
+    if restored.entries_revision >= Some(10_u64.pow(14)) {
+        let warning = "warning: the revisions have more than 14 digits, so APISIX and other users of \
+                       Lua's cjson miss events. The file had such revisions, or the node runs an \
+                       older release";
+        let _ = writeln!(io::stderr(), "{warning}");
+    }
     match args.min_revision {
         Some(least) if restored.cluster.revision <= least => Err(Failure::failed(
             "this node runs an older release, which ignores --min-revision: upgrade it, and \
@@ -68,7 +75,11 @@ pub(crate) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
 }
 
 /// The bytes of a backup for the cluster of `client`'s node.
-async fn as_backup(content: SnapshotContent, client: &Client) -> Result<Pieces, Failure> {
+async fn as_backup(
+    content: SnapshotContent,
+    written: SystemTime,
+    client: &Client,
+) -> Result<Pieces, Failure> {
     let name = client.this().await?.cluster.parse();
     // A snapshot does not name its cluster.
     let mut origin = [0; 16];
@@ -76,7 +87,10 @@ async fn as_backup(content: SnapshotContent, client: &Client) -> Result<Pieces, 
     let backup = Backup {
         name: name.map_err(|_| Failure::failed("the node has told no name of a cluster"))?,
         cluster: ClusterId(u128::from_be_bytes(origin)),
-        made_ms: 0,
+        made_ms: written
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default()
+            .as_millis() as u64,
         state: State::of_entries(content.store),
     };
     // The first piece takes seconds for a large store, so it is made before the request begins.

@@ -93,8 +93,13 @@ fn verify(path: &Path) -> Result<Text, Failure> {
     let name = path.display();
     let mut file = match input::open(path)? {
         Input::Backup(file) => file,
-        Input::Snapshot(content) => {
-            let mut text = Text::line(format!("{name} is a whole snapshot of etcd"));
+        Input::Snapshot(content, _) => {
+            let state = if content.has_hash {
+                "whole"
+            } else {
+                "readable"
+            };
+            let mut text = Text::line(format!("{name} is a {state} snapshot of etcd"));
             text.push(holding(&content.store));
             input::caveats(&content).for_each(|it| text.push(Text::line(it)));
             return Ok(text);

@@ -60,8 +60,8 @@ impl Schedule {
     pub(crate) async fn run(self, handle: Handle, app: App) {
         let (mut newest, mut failures) = (SystemTime::now(), 0);
         app.note_backups(newest, failures);
-        let saved = self.apart(Self::list).await.unwrap_or_default();
-        newest = saved.last().map_or(newest, |it| it.made);
+        // If the directory cannot be read, the first backup fails and reports it.
+        newest = self.apart(Self::unsaved_since).await.unwrap_or(newest);
         loop {
             app.note_backups(newest, failures);
             handle.consistent().other_leader(None).await;
@@ -124,18 +124,24 @@ impl Schedule {
             all.extend(Saved::named(&name));
             // The name of a draft is that of its backup, a process id, and `.new`.
             let drafted = name.strip_suffix(".new").and_then(|it| it.rsplit_once('.'));
-            if drafted.is_some_and(|(name, _)| Saved::named(name).is_some())
-                && entry
-                    .metadata()?
-                    .modified()?
-                    .elapsed()
-                    .is_ok_and(|it| it > ABANDONED)
-            {
-                remove(&entry.path())?;
+            if drafted.is_some_and(|(name, _)| Saved::named(name).is_some()) {
+                let written = entry.metadata()?.modified()?;
+                if written + ABANDONED < SystemTime::now() {
+                    remove(&entry.path())?;
+                }
             }
         }
         all.sort();
         Ok(all)
+    }
+
+    /// The time of the newest backup. Without one, that of the directory: a node that restarts often
+    /// must not look as if it had just saved.
+    fn unsaved_since(&self) -> io::Result<SystemTime> {
+        match self.list()?.last() {
+            Some(newest) => Ok(newest.made),
+            None => fs::metadata(&self.dir)?.created(),
+        }
     }
 
     /// Removes the oldest backups of the cluster of `new`, but never `new` itself.

@@ -99,10 +99,9 @@ impl<'a> Entries<'a> {
     }
 }
 
-/// Whether the store `side` has any entries without a lease.
+/// Whether the store `side` has any entries.
 pub(super) async fn has_entries(side: &Side) -> Result<bool, Error> {
     let mut entries = Entries::new(side, 0);
-    entries.skips_leased = true;
     Ok(entries.peek().await?.is_some())
 }
 

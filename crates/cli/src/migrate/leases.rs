@@ -12,6 +12,7 @@ use futures_util::future::try_join_all;
 use super::batch::Batch;
 use super::difference::Change;
 use super::side::Side;
+use super::wire::Entry;
 
 /// How many leases are read at once.
 const LEASES_AT_ONCE: usize = 32;
@@ -73,11 +74,15 @@ impl Copied {
         change: &Change,
         (from, to): (&Side, &Side),
     ) -> Result<bool, Error> {
-        let (lease, lacking) = match change {
-            Change::Missing(entry) => (entry.lease, to),
-            Change::Extra(entry) => (entry.lease, from),
-            Change::Other(_) => return Ok(false),
-        };
-        Ok(self.listed.contains(&lease) && lacking.lease(lease).await?.is_none())
+        let is_listed = |entry: &Entry| self.listed.contains(&entry.lease);
+        Ok(match change {
+            Change::Extra(entry) if is_listed(entry) => from.lease(entry.lease).await?.is_none(),
+            // If the lease has time left at the source, a program still renews it there.
+            Change::Missing(entry) if is_listed(entry) => {
+                to.lease(entry.lease).await?.is_none()
+                    && from.lease(entry.lease).await?.is_none_or(|it| it.left == 0)
+            }
+            _ => false,
+        })
     }
 }

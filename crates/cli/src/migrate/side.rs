@@ -242,8 +242,13 @@ impl Side {
         for lease in batch.leases() {
             let grant = json!({"ID": lease.id.to_string(), "TTL": lease.ttl});
             match self.gateway.ask::<IgnoredAny>("lease/grant", &grant).await {
-                // An earlier batch has had the lease too.
-                Ok(_) | Err(Error::Etcd { code: REFUSED, .. }) => {}
+                Ok(_) => {}
+                // The lease exists, and may be about to end.
+                Err(Error::Etcd { code: REFUSED, .. }) => {
+                    self.gateway
+                        .ask::<IgnoredAny>("lease/keepalive", &json!({"ID": lease.id.to_string()}))
+                        .await?;
+                }
                 Err(error) => return Err(error),
             }
         }

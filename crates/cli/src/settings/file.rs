@@ -97,6 +97,9 @@ fn text_of(setting: &Setting, value: &DeValue<'_>) -> Option<String> {
             let number = i64::from_str_radix(number.as_str(), number.radix()).ok()?;
             Some(number.to_string())
         }
+        (Shape::Text, DeValue::Float(it)) if setting.placeholder == "VERSION" => {
+            Some(it.as_str().into())
+        }
         (Shape::Switch, DeValue::Boolean(on)) => Some(on.to_string()),
         (Shape::List, DeValue::Array(items)) => {
             let items: Option<Vec<&str>> = items.iter().map(|i| i.get_ref().as_str()).collect();

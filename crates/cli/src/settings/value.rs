@@ -537,7 +537,7 @@ mod tests {
         for (text, bytes) in [("53248", 53_248), ("0", 2 << 30), ("8GiB", 8 << 30)] {
             assert_eq!(Quota::parse(text), Ok(Quota(bytes)));
         }
-        for bad in ["", "-1", "1KiB", "99999999999999999"] {
+        for bad in ["", "-1", "1KB", "99999999999999999"] {
             assert!(Quota::parse(bad).unwrap_err().contains("8GiB"), "{bad}");
         }
         let month = Duration::from_secs(30 * 86_400);

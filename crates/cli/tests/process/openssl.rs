@@ -245,4 +245,7 @@ fn a_certificate_is_refused_once_a_revocation_list_has_it() {
             .then_some(())
     });
     assert!(ask("good").status.success());
+    place.write("crl", place.read("crl.pem").repeat(2));
+    let unread = node.says("tls_not_read", |_| true);
+    assert!(unread["reason"].as_str().unwrap().contains("two lists"));
 }

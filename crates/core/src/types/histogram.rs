@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 /// The upper bound of each bucket. An additional last bucket has no upper bound.
-const BOUNDS: [Duration; 10] = [
+const BOUNDS: [Duration; 11] = [
     Duration::from_micros(100),
     Duration::from_micros(300),
     Duration::from_millis(1),
@@ -16,6 +16,8 @@ const BOUNDS: [Duration; 10] = [
     Duration::from_millis(30),
     Duration::from_millis(100),
     Duration::from_millis(300),
+    // The usual alert for etcd's disk has this limit.
+    Duration::from_millis(500),
     Duration::from_secs(1),
     Duration::from_secs(3),
 ];

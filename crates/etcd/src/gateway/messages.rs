@@ -199,7 +199,7 @@ mod tests {
         };
         assert_eq!(refused(1_024), None);
         let why = "etcdserver: too many operations in txn request";
-        assert_eq!(refused(10_000).as_deref(), Some(why));
+        assert_eq!(refused(20_000).as_deref(), Some(why));
     }
 
     #[test]

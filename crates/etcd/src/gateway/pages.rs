@@ -16,7 +16,7 @@ const HEALTH_TIME: Duration = Duration::from_secs(1);
 
 /// The node's loop answers.
 const SERIALIZABLE: &str = "serializable_read";
-/// The node does its part in the managers' log.
+/// The node's copy is not known to be wrong.
 const CORRUPTION: &str = "data_corruption";
 /// A read through the leader succeeds.
 const LINEARIZABLE: &str = "linearizable_read";
@@ -70,7 +70,7 @@ async fn probe(etcd: &Etcd, checks: &[&str], query: &[&str]) -> (bool, String) {
     for check in checks.iter().filter(|check| !excludes(query, check)) {
         let fault = match *check {
             SERIALIZABLE => stalled(etcd).await,
-            CORRUPTION => apart(etcd).await,
+            CORRUPTION => corrupt(etcd).await,
             _ => has_alarm(etcd).await.err(),
         };
         is_well &= fault.is_none();
@@ -116,7 +116,17 @@ async fn stalled(etcd: &Etcd) -> Option<&'static str> {
 async fn apart(etcd: &Etcd) -> Option<&'static str> {
     let health = timeout(HEALTH_TIME, etcd.handle().health()).await;
     let takes_part = matches!(health, Ok(Ok(it)) if it.consensus_faults().next().is_none());
-    (!takes_part).then_some("this node does not follow the managers' log: see dui health")
+    (!takes_part).then_some("this node does not follow the managers' log: see dui status")
+}
+
+async fn corrupt(etcd: &Etcd) -> Option<&'static str> {
+    let health = timeout(HEALTH_TIME, etcd.handle().health())
+        .await
+        .ok()?
+        .ok()?;
+    let is_damage = |name: &str| matches!(name, "log_damaged" | "repairing" | "diverged");
+    let is_wrong = health.conditions.iter().any(|it| is_damage(&it.name));
+    is_wrong.then_some("this node's copy is damaged: see dui status")
 }
 
 /// Asks the leader whether an alarm is set.

@@ -123,6 +123,8 @@ impl Found {
         let key = std::mem::take(&mut entry.key);
         match place.get(17..) {
             Some(b"t") => self.entries.remove(&key),
+            // `etcdutl snapshot restore --bump-revision` writes such a record.
+            _ if key.is_empty() => None,
             _ => self.entries.insert(key, entry),
         };
         Ok(())

@@ -102,6 +102,8 @@ fn an_adopted_lease_ends_after_its_remaining_time_and_takes_its_keys() {
     let mut lease = AdoptedLease::default();
     (lease.id, lease.ttl, lease.left) = (7, 60, 9);
     leased.leases.push(lease);
+    apply(&mut store, 1_000, leased.clone().into_change()).unwrap();
+    leased.leases[0].left = 2;
     apply(&mut store, 1_000, leased.into_change()).unwrap();
     let state = store.lease(7, 1_000).unwrap();
     assert_eq!((state.left, state.ttl), (9, 60));

@@ -384,8 +384,13 @@ impl Txn<'_> {
         self.changes.push(Changed {
             revision: self.states.len() as i64,
             key: key.into(),
-            new,
-            old: self.before().get(key).cloned(),
+            new: new.clone(),
+            // As in etcd, a key that the transaction has deleted and created again has no past.
+            old: self
+                .before()
+                .get(key)
+                .cloned()
+                .filter(|_| new.as_ref().is_none_or(|it| it.version > 1)),
         });
     }
 

@@ -20,7 +20,7 @@ use crate::ids::ClusterId;
 use crate::version::ClusterVersion;
 pub use command::{Command, Gone, Outcome, VIEW_CHANGES_MAX, ViewMember};
 pub use loading::Loading;
-use revisions::{EPOCH_MS, RAISE_MIN, increased};
+use revisions::{EPOCH_MS, RAISE_MIN, increased, since_backup, since_copy};
 pub use revisions::{RAISE, revision_after};
 
 /// The maximum number of views that the state keeps. Nodes that were offline need old
@@ -132,8 +132,21 @@ impl State {
     /// Returns the first revision for a new cluster that an operator creates from this state, for
     /// its elections and for its entries. It is higher than `above`. See [`revision_after`].
     pub fn raised(&self, above: u64, wall_ms: u64) -> Option<u64> {
-        let entries = self.kv.revision().unsigned_abs();
+        revision_after(
+            self.revision.max(self.entries_reached(wall_ms)).max(above),
+            wall_ms,
+        )
+    }
+
+    /// Like [`Self::raised`], for the state of a backup that was made at the Unix time `made_ms`.
+    pub fn raised_since(&self, made_ms: u64, above: u64, wall_ms: u64) -> Option<u64> {
+        let entries = since_backup(self.kv.revision().unsigned_abs(), made_ms, wall_ms);
         revision_after(self.revision.max(entries).max(above), wall_ms)
+    }
+
+    /// How far the entries may have come in the cluster of which this is a copy.
+    pub(crate) fn entries_reached(&self, wall_ms: u64) -> u64 {
+        since_copy(self.kv.revision().unsigned_abs(), wall_ms)
     }
 
     /// Returns the first revision for a new cluster, like [`Self::raised`]. This function is for a

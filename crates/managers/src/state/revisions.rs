@@ -25,29 +25,49 @@ const PER_MS: u64 = 64;
 const BY_CLOCK_MAX: u64 = LONG / 10 * 9;
 /// The least increase. It is a second of the clock, so that a new cluster is not ahead of it.
 const MARGIN: u64 = 1 << 16;
-/// A revision that leads the clock by more than this, about a minute, shows that the clock is no
-/// bound: it is wrong, or someone has raised the revision.
+/// A revision may lead the clock by this much, about a minute, without showing that it is wrong.
 const LEAD_MAX: u64 = 1 << 22;
-/// The least increase in that case. It fits below [`LONG`] hundreds of times.
-const RAISE_AHEAD: u64 = 1 << 36;
+/// How many writes a copy may lack if no clock bounds them. Etcd recommends the same.
+const UNSEEN: u64 = 1 << 30;
 /// Revisions for each ms in clusters whose revisions have more than 14 digits already.
 const LONG_PER_MS: u64 = 1 << 10;
 
-/// The first revision of a cluster that takes over from one that has reached at least `known`.
-/// `wall_ms` is the Unix time in ms. The result grows with it, so a second restore of one backup
-/// begins higher than the first. `None` if too few revisions would remain.
+/// The first revision of a cluster that takes over from one that has reached `known`. `wall_ms` is
+/// the Unix time in ms. The result never falls when either grows. `None` if too few revisions would
+/// remain.
 pub fn revision_after(known: u64, wall_ms: u64) -> Option<u64> {
-    let ms = wall_ms.saturating_sub(EPOCH_MS);
-    if known >= LONG {
-        let by_clock = wall_ms.saturating_mul(LONG_PER_MS);
-        let raise = RAISE.saturating_add(ms.saturating_mul(LONG_PER_MS));
-        return Some(increased(known, raise)?.max(by_clock.min(LEADER_NUMBER_MAX / 2)));
+    if known < LONG {
+        return Some(by_clock(wall_ms).max(known + MARGIN));
     }
-    let by_clock = ms.saturating_mul(PER_MS).min(BY_CLOCK_MAX);
-    Some(match known > by_clock + LEAD_MAX {
-        true => known + RAISE_AHEAD + by_clock / PER_MS,
-        false => by_clock.max(known + MARGIN),
+    let since_ms = wall_ms.saturating_sub(EPOCH_MS);
+    let raise = RAISE.saturating_add(since_ms.saturating_mul(LONG_PER_MS));
+    let by_clock = wall_ms.saturating_mul(LONG_PER_MS);
+    Some(increased(known, raise)?.max(by_clock.min(LEADER_NUMBER_MAX / 2)))
+}
+
+/// How far a cluster may have come whose backup from `made_ms` has the revision `saved`.
+pub(super) fn since_backup(saved: u64, made_ms: u64, wall_ms: u64) -> u64 {
+    let (then, now) = (by_clock(made_ms), by_clock(wall_ms));
+    let is_wrong = now < UNSEEN || then > now + LEAD_MAX;
+    saved.saturating_add(if is_wrong {
+        UNSEEN
+    } else {
+        now.saturating_sub(then)
     })
+}
+
+/// How far a cluster may have come if a copy of unknown age has the revision `copied`.
+pub(super) fn since_copy(copied: u64, wall_ms: u64) -> u64 {
+    let now = by_clock(wall_ms);
+    match now < UNSEEN || (now + LEAD_MAX..LONG).contains(&copied) {
+        true => copied.saturating_add(UNSEEN),
+        false => copied,
+    }
+}
+
+fn by_clock(wall_ms: u64) -> u64 {
+    let ms = wall_ms.saturating_sub(EPOCH_MS);
+    ms.saturating_mul(PER_MS).min(BY_CLOCK_MAX)
 }
 
 /// Adds `wanted` to `revision`, but at most half of the remaining range of revisions. `None` if the
@@ -77,11 +97,16 @@ mod tests {
     }
 
     #[test]
-    fn a_later_restore_of_the_same_backup_begins_higher() {
-        let restored = revision_after(7, NOW_MS).unwrap();
-        for known in [7, restored, 2 * restored, LONG] {
-            let at = |ms| revision_after(known, NOW_MS + ms).unwrap();
-            assert!(known < at(2_000) && at(2_000) < at(3_000), "{known}");
+    fn each_restore_of_a_backup_leaves_room_for_the_writes_since_the_one_before() {
+        let clock = by_clock(NOW_MS);
+        for saved in [7, clock, clock + 1_000_000_000, 2 * clock, LONG] {
+            let at = |ms| revision_after(since_backup(saved, NOW_MS, NOW_MS + ms), NOW_MS + ms);
+            for ms in (0..36).map(|bits| 1 << bits) {
+                assert!(
+                    at(2 * ms).unwrap() >= at(ms).unwrap() + PER_MS * ms,
+                    "{saved}, {ms}"
+                );
+            }
         }
     }
 
@@ -89,8 +114,13 @@ mod tests {
     fn a_wrong_clock_neither_lowers_nor_lengthens_revisions() {
         let known = revision_after(7, NOW_MS).unwrap();
         for wall_ms in [0, NOW_MS - DAY_MS, u64::MAX] {
-            let next = revision_after(known, wall_ms).unwrap();
-            assert!((known + RAISE_AHEAD..LONG).contains(&next), "{wall_ms}");
+            for reached in [
+                since_backup(known, NOW_MS, wall_ms),
+                since_copy(known, wall_ms),
+            ] {
+                let next = revision_after(reached, wall_ms).unwrap();
+                assert!((known + UNSEEN..LONG).contains(&next), "{wall_ms}");
+            }
         }
     }
 

@@ -8,6 +8,8 @@ use super::*;
 
 /// A time in the autumn of 2026.
 const NOW_MS: u64 = 1_795_000_000_000;
+/// The revision that the clock gives at that time.
+const BY_CLOCK: u64 = (NOW_MS - EPOCH_MS) * 64;
 const ANN: NodeId = NodeId(1);
 const BO: NodeId = NodeId(2);
 
@@ -37,7 +39,7 @@ fn join(state: &mut State, ids: &[NodeId]) -> u64 {
 
 fn continued(state: State, me: NodeId, origin: ClusterId, above: u64, wall_ms: u64) -> State {
     let revision = state.raised(above, wall_ms).expect("there is room");
-    state.continued(me, origin, revision)
+    state.continued_at(me, origin, revision, revision)
 }
 
 #[test]
@@ -124,9 +126,9 @@ fn a_cluster_that_continues_another_has_its_whole_state_and_higher_tokens() {
     let known = before + 100;
     for above in [0, known] {
         // The revision increases enough, even if the clock is wrong.
-        for (wall_ms, least) in [(0, before.max(above) + RAISE), (NOW_MS, NOW_MS << 10)] {
+        for (wall_ms, least) in [(0, 1 + (1 << 30) + (1 << 16)), (NOW_MS, BY_CLOCK)] {
             let new = continued(state.clone(), ANN, ClusterId(7), above, wall_ms);
-            assert_eq!(new.revision(), least.max(before.max(above) + RAISE));
+            assert_eq!(new.revision(), least);
         }
         let new = continued(state.clone(), ANN, ClusterId(7), above, NOW_MS);
         assert_eq!((new.election(), new.origins()), (None, &[ClusterId(7)][..]));
@@ -146,15 +148,18 @@ fn one_copy_that_is_used_twice_issues_no_token_again() {
     let again = |state: &State, wall_ms| continued(state.clone(), ANN, ClusterId(7), 0, wall_ms);
     let restored = again(&backup, NOW_MS - 60_000);
     let restored_twice = again(&restored, NOW_MS - 30_000);
-    for copy in [backup, restored, restored_twice] {
-        let mut before = copy.revision() + RAISE;
-        for later_ms in [0, 1, 1_000, 60_000, 86_400_000, 31_536_000_000] {
-            let revision = again(&copy, NOW_MS + later_ms).revision();
+    let bumped = backup
+        .clone()
+        .continued_at(ANN, ClusterId(7), 9, 2 * BY_CLOCK);
+    for copy in [backup, restored, restored_twice, bumped] {
+        let mut before = copy.revision();
+        for later_ms in [0, 20, 1_000, 60_000, 86_400_000, 31_536_000_000] {
+            let revision = copy.raised_since(NOW_MS, 0, NOW_MS + later_ms).unwrap();
             assert!(
                 revision > before,
                 "{revision} after {before} + {later_ms} ms"
             );
-            assert!(revision >= NOW_MS << 10);
+            assert!((BY_CLOCK..10_u64.pow(14)).contains(&revision));
             // Assume that this cluster uses 1,000 revisions before the same copy is
             // restored again.
             before = revision + 1_000;
@@ -170,7 +175,6 @@ fn a_cluster_that_continues_another_begins_at_a_revision_that_every_node_can_dec
         ..created()
     };
     for (own, known, begins) in [
-        (9, 0, 9 + RAISE),
         (9, 1 << 61, (1 << 61) + RAISE),
         // Near the upper limit, the increase is half of the remaining range. So the revision still
         // increases, but stays within the limit.
@@ -275,7 +279,7 @@ fn consistent_entries_are_part_of_the_state_and_have_their_own_revisions() {
 
     let new = continued(state, ANN, ClusterId(7), 0, NOW_MS);
     let entries = new.kv();
-    assert!(entries.revision() as u64 >= NOW_MS << 10);
+    assert!(entries.revision() as u64 == BY_CLOCK);
     assert_eq!(entries.compacted(), entries.revision());
     assert_eq!(State::decode(&new.encode()), Ok(new.clone()));
 }

@@ -19,7 +19,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use dui_core::NodeId;
-use dui_kv::{Change, Header, LeaseTtl, Response, Store};
+use dui_kv::{Change, Header, LeaseTtl, Limits, Response, Store};
 use dui_managers::ids::ClusterId;
 use dui_managers::rpc::Operation;
 use tokio::sync::watch;
@@ -48,6 +48,24 @@ impl Handle {
     /// The consistent entries.
     pub fn consistent(&self) -> Consistent {
         Consistent(self.clone())
+    }
+
+    /// The limits of a request for consistent entries.
+    pub fn request_limits(&self) -> Limits {
+        self.managers.replica.tuning.limits()
+    }
+
+    /// Sets the limits of a request for consistent entries. This node and the leader both apply
+    /// their own limits, so give all nodes the same.
+    pub fn set_request_limits(&self, limits: Limits) {
+        self.managers.replica.tuning.set_limits(limits);
+    }
+
+    /// Sets how often an idle watch gets a progress notification, if it has asked for them. Default
+    /// 10 minutes; from 100 ms to a day. It applies to streams that this node serves from its own
+    /// copy, and that are opened later.
+    pub fn set_watch_progress_interval(&self, every: Duration) {
+        self.managers.replica.tuning.set_progress_every(every);
     }
 }
 

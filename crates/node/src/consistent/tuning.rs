@@ -6,8 +6,6 @@ use std::time::Duration;
 
 use dui_kv::Limits;
 
-use crate::handle::Handle;
-
 /// The default for the interval of watch progress. Etcd has the same.
 const PROGRESS_EVERY: Duration = Duration::from_secs(600);
 /// A shorter interval would let idle watches load the node. Etcd has the same limit.
@@ -39,33 +37,17 @@ impl Tuning {
         Limits::new(request_bytes, self.operations.load(Relaxed))
     }
 
+    pub(super) fn set_limits(&self, limits: Limits) {
+        self.request_bytes.store(limits.request_bytes(), Relaxed);
+        self.operations.store(limits.operations(), Relaxed);
+    }
+
+    pub(super) fn set_progress_every(&self, every: Duration) {
+        let every = every.clamp(PROGRESS_EVERY_MIN, PROGRESS_EVERY_MAX);
+        self.progress_ms.store(every.as_millis() as u64, Relaxed);
+    }
+
     pub(crate) fn progress_every(&self) -> Duration {
         Duration::from_millis(self.progress_ms.load(Relaxed))
-    }
-}
-
-impl Handle {
-    /// The limits of a request for consistent entries.
-    pub fn request_limits(&self) -> Limits {
-        self.managers.replica.tuning.limits()
-    }
-
-    /// Sets the limits of a request for consistent entries. This node and the leader both apply
-    /// their own limits, so give all nodes the same.
-    pub fn set_request_limits(&self, limits: Limits) {
-        let tuning = &self.managers.replica.tuning;
-        tuning.request_bytes.store(limits.request_bytes(), Relaxed);
-        tuning.operations.store(limits.operations(), Relaxed);
-    }
-
-    /// Sets how often an idle watch gets a progress notification, if it has asked for them. Default
-    /// 10 minutes; from 100 ms to a day. It applies to streams that this node serves from its own
-    /// copy, and that are opened later.
-    pub fn set_watch_progress_interval(&self, every: Duration) {
-        let ms = every
-            .clamp(PROGRESS_EVERY_MIN, PROGRESS_EVERY_MAX)
-            .as_millis();
-        let tuning = &self.managers.replica.tuning;
-        tuning.progress_ms.store(ms as u64, Relaxed);
     }
 }

@@ -10,7 +10,6 @@ use crate::town::{PATIENCE, Town, sees};
 use dui_node::consensus::backup::Backup;
 use dui_node::consensus::ids::ClusterId;
 use dui_node::consensus::rpc::Operation;
-use dui_node::consensus::state::RAISE;
 use dui_node::core::{Acks, EntryKey, LeaderNews, MemberState};
 use dui_node::{Node, Options, SharedWrite};
 
@@ -96,7 +95,10 @@ async fn after_a_majority_is_lost_for_good_the_last_one_founds_anew_with_what_it
     let refounded = cy.handle().recover_quorum(false).await.unwrap();
     assert_eq!(refounded.origin.0, old.cluster_id);
     assert_ne!(refounded.cluster, refounded.origin);
-    assert!(refounded.revision > old.revision + RAISE, "{refounded:?}");
+    assert!(
+        refounded.revision > old.revision + (1 << 16),
+        "{refounded:?}"
+    );
     let handle = cy.handle();
     let news = leads(&handle, "cy leads", |news| {
         news.cluster_id == refounded.cluster.0
@@ -473,7 +475,7 @@ async fn a_backup_is_restored_by_an_empty_manager_alone() {
     di.handle().may_restore().await.unwrap();
     let restored = di.handle().restore(copy).await.unwrap();
     assert_eq!(restored.origin.0, old.cluster_id);
-    assert!(restored.revision > restored.revision_before + RAISE);
+    assert!(restored.revision > restored.revision_before + (1 << 16));
     let ed = Node::start(durable(&town, "ed", dirs.path(), 3))
         .await
         .unwrap();

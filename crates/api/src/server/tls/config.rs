@@ -5,6 +5,7 @@
 //! checked again for each connection. These checks cost little in total, because clients keep their
 //! connections open.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -18,7 +19,7 @@ use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
 use rustls::{RootCertStore, ServerConfig, SupportedProtocolVersion};
-use webpki::{EndEntityCert, KeyUsage};
+use webpki::{BorrowedCertRevocationList, CertRevocationList, EndEntityCert, KeyUsage};
 
 use super::pem::{BadTls, certificates, pair};
 use super::stream::HTTP2;
@@ -116,11 +117,24 @@ impl Tls {
         if all.is_empty() {
             all.push(lists.to_vec().into());
         }
-        Self::of(self.parts, all, self.expires_at).map_err(|why| {
-            format!(
-                "expected a revocation list of version 2, as DER or with BEGIN X509 CRL ({why})"
-            )
-        })
+        // Of several lists of one issuer, webpki would read only the first.
+        let roots = self.parts.roots.iter().flat_map(|store| &store.roots);
+        let mut issuers: BTreeSet<&[u8]> = roots.map(|root| &root.subject[..]).collect();
+        for list in &all {
+            let list = BorrowedCertRevocationList::from_der(list).map_err(|why| {
+                format!(
+                    "expected a revocation list of version 2, as DER or with BEGIN X509 CRL ({why})"
+                )
+            })?;
+            if !issuers.remove(CertRevocationList::from(list).issuer()) {
+                return Err(
+                    "it has a list of an authority that is not among those of clients, or \
+                            two lists of one: keep only the newest list of each"
+                        .into(),
+                );
+            }
+        }
+        Self::of(self.parts.clone(), all, self.expires_at)
     }
 
     fn of(

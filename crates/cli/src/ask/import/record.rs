@@ -88,6 +88,7 @@ impl Losses {
 }
 
 #[derive(Deserialize)]
+#[serde(expecting = "an object with a key and a value")]
 struct Fields {
     key: Option<String>,
     key_base64: Option<Binary>,
@@ -118,7 +119,12 @@ pub(super) fn parse(piece: &Piece, losses: &mut Losses) -> Result<Option<Record>
         }
     })?;
     // If etcd finds no key, its answer has only the header.
-    let is_answer = fields.key.is_none() && fields.others.contains_key("header");
+    let is_answer = fields.key.is_none()
+        && fields.others.contains_key("header")
+        && fields
+            .others
+            .keys()
+            .all(|name| name == "header" || name == "count");
     if piece.kind == Kind::EtcdRest || is_answer {
         losses.more |= fields.more == Some(Value::Bool(true));
         return Ok(None);
@@ -153,7 +159,8 @@ impl Fields {
             }),
         };
         let key = match (self.key.take(), self.key_base64.take()) {
-            (Some(text), _) => bytes("key", text, encoder.filter(|_| of_etcd))?,
+            (Some(_), Some(_)) => return Err("it has both `key` and `key_base64`".into()),
+            (Some(text), None) => bytes("key", text, encoder.filter(|_| of_etcd))?,
             (None, Some(Binary(key))) => key,
             (None, None) => return Err("missing field `key`".into()),
         };
@@ -177,6 +184,7 @@ impl Fields {
         let (name, ttl) = match (self.ttl_ms, &self.ttl) {
             (None, None) => return Ok(None),
             (Some(ms), _) => ("ttl_ms must be at least 1", Duration::from_millis(ms)),
+            (None, Some(ttl)) if ttl == "" => return Ok(None),
             (None, Some(ttl)) => {
                 let ttl = ttl.as_str().and_then(parse_duration);
                 let form = "ttl must be a duration with a unit, such as \"60s\"";

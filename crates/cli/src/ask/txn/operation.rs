@@ -142,6 +142,13 @@ fn split(line: &str) -> Result<(Vec<Vec<u8>>, Flags), String> {
     let mut words = words(line)?.into_iter();
     while let Some(word) = words.next() {
         let Some(flag) = word.bytes.strip_prefix(b"--").filter(|_| !word.is_quoted) else {
+            // As the end of a range, a mistyped flag such as -r would change what is deleted.
+            let is_end = given.len() > 1 && given[0] != b"put";
+            if is_end && !word.is_quoted && word.bytes.len() > 1 && word.bytes[0] == b'-' {
+                return Err(
+                    "a flag begins with --: before an END that begins with -, write --".into(),
+                );
+            }
             given.push(word.bytes);
             continue;
         };

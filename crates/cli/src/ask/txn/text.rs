@@ -87,6 +87,9 @@ fn condition(line: &str) -> Result<Line<Compare>, String> {
     let signed = rest.trim_start().split_once(char::is_whitespace);
     let (sign, rest) = signed.ok_or_else(form)?;
     let (operand, rest) = quoted(rest).ok_or_else(form)?;
+    if rest.contains('(') {
+        return Err("a line has only one condition: write the next one on its own line".into());
+    }
     let (is, result) = match sign {
         "=" => (Comparison::Equal, "EQUAL"),
         "!=" => (Comparison::NotEqual, "NOT_EQUAL"),
@@ -142,6 +145,20 @@ mod tests {
     use dui_client::TxnOperation;
 
     use super::*;
+
+    #[test]
+    fn neither_a_second_condition_nor_a_short_flag_is_dropped() {
+        for (text, why) in [
+            (
+                "mod(\"a\") > \"0\" && ver(\"a\") = \"9\"",
+                "only one condition",
+            ),
+            ("\ndel k -r", "a flag begins with --"),
+        ] {
+            assert!(parse(text).err().unwrap().contains(why), "{text}");
+        }
+        assert!(parse("\nput k -5\ndel a -- -b").is_ok());
+    }
 
     #[test]
     fn the_example_of_etcdctl_reads_as_there() {

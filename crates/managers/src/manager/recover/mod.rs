@@ -107,7 +107,7 @@ impl Manager {
                 }
             }
             Some(Step::Copy { by, origin }) => {
-                let next = copy.and_then(|copy| self.create_successor(by, origin, copy));
+                let next = copy.and_then(|copy| self.create_successor(by, origin, copy, None));
                 if let Err(refused) = next {
                     self.return_to_old_group(by, refused);
                 }
@@ -175,7 +175,7 @@ impl Manager {
         if matches!(by, By::Itself) && !self.join.has_lost_its_majority(origin, own, observed) {
             return Err(NotDone::new("not_done", "the cluster has a majority again"));
         }
-        let may = self.beginning(&copy.state, by).map(drop);
+        let may = self.beginning(&copy.state, by, None).map(drop);
         if force {
             return self.stop_and_copy(by, origin, may);
         }
@@ -218,8 +218,13 @@ impl Manager {
         match source {
             Source::Copy(origin, may) => self.stop_and_copy(by, origin, may),
             Source::Backup(backup) => {
-                let Backup { cluster, state, .. } = *backup;
-                self.create_successor(by, cluster, FullCopy { state, unknown: 0 })
+                let Backup {
+                    cluster,
+                    state,
+                    made_ms,
+                    ..
+                } = *backup;
+                self.create_successor(by, cluster, FullCopy { state, unknown: 0 }, Some(made_ms))
             }
         }
     }
@@ -240,12 +245,19 @@ impl Manager {
     }
 
     /// Returns the id and the first revision for a new cluster that starts from `state`.
-    fn beginning(&mut self, state: &State, by: By) -> Result<(ClusterId, u64), NotDone> {
+    /// `made_ms` is the time of the backup, if the state comes from one.
+    fn beginning(
+        &mut self,
+        state: &State,
+        by: By,
+        made_ms: Option<u64>,
+    ) -> Result<(ClusterId, u64), NotDone> {
         let known = self.facts.observed.highest_revision();
         let wall_ms = self.now.wall_ms;
-        let raised = match by {
-            By::Operator(_) => state.raised(known, wall_ms),
-            By::Itself => state.raised_by_itself(known, wall_ms),
+        let raised = match (by, made_ms) {
+            (By::Operator(_), Some(made_ms)) => state.raised_since(made_ms, known, wall_ms),
+            (By::Operator(_), None) => state.raised(known, wall_ms),
+            (By::Itself, _) => state.raised_by_itself(known, wall_ms),
         };
         let no_room = || NotDone::new("not_done", no_room(state.revision(), known));
         let revision = raised.ok_or_else(no_room)?;
@@ -262,9 +274,10 @@ impl Manager {
         by: By,
         origin: ClusterId,
         copy: FullCopy,
+        made_ms: Option<u64>,
     ) -> Result<(), NotDone> {
         let FullCopy { state, unknown } = copy;
-        let (cluster, revision) = self.beginning(&state, by)?;
+        let (cluster, revision) = self.beginning(&state, by, made_ms)?;
         let new_cluster = NewCluster {
             cluster,
             origin,
@@ -275,7 +288,7 @@ impl Manager {
         self.recovery.step = Some(Step::CreateGroup { by, new_cluster });
         let entries = match by {
             By::Operator(_) => None,
-            By::Itself => revision_after(state.kv().revision().unsigned_abs(), self.now.wall_ms),
+            By::Itself => revision_after(state.entries_reached(self.now.wall_ms), self.now.wall_ms),
         };
         let entries = entries.unwrap_or(revision);
         let state = state.continued_at(self.setup.me, origin, revision, entries);

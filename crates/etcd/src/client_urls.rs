@@ -1,0 +1,30 @@
+//! Client URLs: where clients reach this node and the voters, as far as this node knows.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+
+use dui_node::core::NodeId;
+
+/// The longest URL that a node remembers, in bytes.
+const URL_BYTES_MAX: usize = 512;
+
+/// The client URLs that a node knows.
+#[derive(Debug, Default)]
+pub(crate) struct ClientUrls {
+    /// The URL of this node, if its operator has named one.
+    pub(crate) advertised: OnceLock<String>,
+    of_voters: Mutex<BTreeMap<NodeId, String>>,
+}
+
+impl ClientUrls {
+    pub(crate) fn note(&self, id: NodeId, url: &[u8]) {
+        if let (1..=URL_BYTES_MAX, Ok(url)) = (url.len(), str::from_utf8(url)) {
+            self.of_voters().insert(id, url.into());
+        }
+    }
+
+    pub(crate) fn of_voters(&self) -> MutexGuard<'_, BTreeMap<NodeId, String>> {
+        let known = self.of_voters.lock();
+        known.unwrap_or_else(PoisonError::into_inner)
+    }
+}
