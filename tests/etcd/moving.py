@@ -141,9 +141,12 @@ class Moving(unittest.TestCase):
         self.succeed(*etcdutl, self.stage.dir / "etcd-21020")
         back = self.etcd(peers.etcd(), 21_020)
         self.assertEqual((entries(back), revision(back)), (before, old_revision))
+        # etcdutl raises the revision of the newest key.
+        newest = int(stores.call(dui, "kv/put", {"key": "YQ=="})["header"]["revision"])
+        self.succeed(peers.etcdctl(), "--endpoints", dui, "snapshot", "save", own)
         self.succeed(*etcdutl, self.stage.dir / "etcd-21030", "--bump-revision", 10**9, "--mark-compacted")
         self.succeed(peers.etcdctl(), "--endpoints", self.etcd(peers.etcd(), 21_030), "snapshot", "save", own)
-        self.assertIn(f"at revision {old_revision + 10**9}", self.succeed(self.stage.binary, "backup", "--verify", own))
+        self.assertIn(f"at revision {newest + 10**9}", self.succeed(self.stage.binary, "backup", "--verify", own))
 
     def test_a_migration_spares_the_locks_of_dui_and_renews_the_leases_that_etcd_has_already(self):
         etcd, dui = self.etcd(peers.etcd()), Flagged(self.stage, 1)

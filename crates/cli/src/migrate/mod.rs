@@ -316,6 +316,7 @@ impl Migration {
         let last = Batch::above(revision.max(self.to.header().await?.revision));
         self.to.write(&last, None, &mut self.noted).await?;
         let to_revision = self.to.header().await?.revision;
+        start::warn_of_fall(revision, to_revision, self.to.name);
         self.report(&Report::Moved {
             revision,
             to_revision,

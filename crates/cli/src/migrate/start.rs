@@ -108,7 +108,12 @@ pub(super) async fn claim(
         };
         to.adopts = false;
     }
-    warn(&why, (source.revision, destination.revision), to.name);
+    warn(format!(
+        "{why}, so the entries get new ones. Restart every program that watches keys or holds a \
+         lock before it uses {}",
+        to.name
+    ));
+    warn_of_fall(source.revision, destination.revision, to.name);
     to.write(&Batch::default(), Some(&note(false)), &mut noted)
         .await?;
     Ok((note(false), noted))
@@ -140,17 +145,17 @@ fn first_revision(source: i64) -> i64 {
     revision_after(source.unsigned_abs(), wall_ms).map_or(source, |it| it as i64)
 }
 
-/// Says what it means that the entries get new revisions.
-fn warn(why: &str, (source, destination): (i64, i64), to: &str) {
-    let mut text = Text::line(format!(
-        "warning: {why}, so the entries get new ones. Restart every program that watches keys or \
-         holds a lock before it uses {to}"
-    ));
+/// Warns if programs that move from the revision `source` find the lower one `destination`.
+pub(super) fn warn_of_fall(source: i64, destination: i64, to: &str) {
     if destination < source {
-        text.push(Text::line(format!(
-            "warning: revisions and fencing tokens go back, from {source} to {destination}. A \
-             snapshot keeps them: \"etcdctl snapshot save\" at the source, and a restore at {to}"
-        )));
+        warn(format!(
+            "revisions and fencing tokens go back, from {source} to {destination}. A snapshot \
+             keeps them: \"etcdctl snapshot save\" at the source, and a restore at {to}"
+        ));
     }
+}
+
+fn warn(what: String) {
+    let text = Text::line(format!("warning: {what}"));
     let _ = io::stderr().write_all(text.as_str().as_bytes());
 }

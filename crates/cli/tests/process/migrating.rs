@@ -159,7 +159,8 @@ fn entries_follow_to_the_other_side_and_back_also_after_an_interruption() {
     let mut warnings = migration.child.stderr.take().unwrap();
     let back = migration.end();
     let warnings = io::read_to_string(&mut warnings).unwrap();
-    assert!(warnings.contains("fencing tokens go back"), "{warnings}");
+    let count = warnings.matches("fencing tokens go back").count();
+    assert_eq!(count, 2, "at the start and at the end: {warnings}");
     assert_eq!(back["keys"], 201);
     assert_ne!(back["hash"], there["hash"]);
     assert!(entries(&old).contains(&("b".into(), "5".into())));

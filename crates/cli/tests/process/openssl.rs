@@ -82,7 +82,7 @@ fn a_node_speaks_tls_12_only_if_it_is_told_to() {
         assert!(ours.status.success(), "{}", stderr(&ours));
     }
     let refused = output(&mut place.run(&format!("{files} --tls-min-version 1.1")));
-    assert_eq!(refused.status.code(), Some(78));
+    assert_eq!(refused.status.code(), Some(2));
     assert!(stderr(&refused).contains("1.2 or 1.3"));
 }
 
