@@ -123,7 +123,7 @@ class Moving(unittest.TestCase):
         self.assertEqual(holder["key"], coded("lock/z"))
 
     def test_the_snapshots_of_both_etcds_and_of_dui_are_restored_and_lead_back(self):
-        older = shutil.which("etcd") or lab.REPO / "target/etcd/usr/bin/etcd"
+        older = shutil.which("etcd") or lab.target() / "etcd/usr/bin/etcd"
         for port, program in ((21_000, older), (21_010, peers.etcd())):
             etcd, file = self.etcd(program, port), self.stage.dir / f"{port}.db"
             self.fill(etcd)
