@@ -81,7 +81,8 @@ def etcd_client(show):
     test = ["cargo", "test", "--quiet", "--tests", "--target-dir", lab.target().resolve() / "etcd-client"]
     subprocess.run([*test, "--no-run"], cwd=copy, check=True)
     argv = [*test, "--offline", "--no-fail-fast", "--", "--test-threads=1", "--format=pretty"]
-    return Suite(f"etcd-client {ETCD_CLIENT}", 21, argv, r"^test (\w+) \.\.\. ok$", copy, without=ADMINISTRATION)
+    # test_move_leader fails on etcd too: it wants a header that a real move does not send.
+    return Suite(f"etcd-client {ETCD_CLIENT}", 20, argv, r"^test (\w+) \.\.\. ok$", copy, without=ADMINISTRATION)
 
 
 if __name__ == "__main__":
