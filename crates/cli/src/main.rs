@@ -20,6 +20,7 @@ mod completion;
 mod context;
 mod descendants;
 mod doctor;
+mod etcd_json;
 mod exec;
 mod failure;
 mod file_version;

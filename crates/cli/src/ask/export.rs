@@ -11,10 +11,10 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::client::client;
-use super::etcd_json::{Answer, Kv, Lease, prefix_range};
 use super::prefix::is_meant;
 use super::progress::Progress;
 use crate::args::ExportArgs;
+use crate::etcd_json::{Answer, Kv, Lease, prefix_range};
 use crate::failure::Failure;
 use crate::screen::Screen;
 use crate::text::Text;

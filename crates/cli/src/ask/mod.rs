@@ -7,7 +7,6 @@ mod client;
 mod cluster;
 mod consistent;
 mod entries;
-mod etcd_json;
 mod events;
 mod export;
 mod follow;

@@ -12,8 +12,8 @@ use serde::de::IgnoredAny;
 use serde_json::json;
 
 use super::record::{Losses, Record};
-use crate::ask::etcd_json::Lease;
 use crate::ask::size;
+use crate::etcd_json::Lease;
 use crate::failure::Failure;
 
 /// The limit for the keys and values of a request that has several entries.

@@ -4,7 +4,7 @@ use dui_client::{TxnOperationResult, TxnResult};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::ask::etcd_json::{Answer, Header, Kv};
+use crate::etcd_json::{Answer, Header, Kv};
 
 /// A [`TxnResult`] whose results can also have a count.
 #[derive(Debug, Serialize)]

@@ -7,7 +7,7 @@ use dui_node::core::EntryKey;
 use serde_json::{Value, json};
 
 use super::words::words;
-use crate::ask::etcd_json::prefix_range;
+use crate::etcd_json::prefix_range;
 
 /// A line of a transaction.
 #[derive(Debug)]

@@ -9,33 +9,33 @@ use serde::{Deserialize, Deserializer};
 /// The answer to a range, a put or a delete.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Answer {
-    pub(super) header: Header,
+pub(crate) struct Answer {
+    pub(crate) header: Header,
     #[serde(alias = "prev_kvs")]
-    pub(super) kvs: Vec<Kv>,
-    pub(super) prev_kv: Option<Kv>,
-    pub(super) more: bool,
+    pub(crate) kvs: Vec<Kv>,
+    pub(crate) prev_kv: Option<Kv>,
+    pub(crate) more: bool,
     #[serde(alias = "deleted", deserialize_with = "number")]
-    pub(super) count: i64,
+    pub(crate) count: i64,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Header {
+pub(crate) struct Header {
     #[serde(deserialize_with = "number")]
-    pub(super) revision: i64,
+    pub(crate) revision: i64,
 }
 
 /// A consistent entry.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Kv {
+pub(crate) struct Kv {
     #[serde(deserialize_with = "bytes")]
-    pub(super) key: Vec<u8>,
+    pub(crate) key: Vec<u8>,
     #[serde(deserialize_with = "bytes")]
-    pub(super) value: Vec<u8>,
+    pub(crate) value: Vec<u8>,
     #[serde(deserialize_with = "number")]
-    pub(super) lease: i64,
+    pub(crate) lease: i64,
     #[serde(deserialize_with = "number")]
     mod_revision: i64,
     #[serde(deserialize_with = "number")]
@@ -46,11 +46,11 @@ pub(super) struct Kv {
 
 impl Kv {
     /// The id of the lease, as our commands show it.
-    pub(super) fn lease_id(&self) -> Option<String> {
+    pub(crate) fn lease_id(&self) -> Option<String> {
         (self.lease != 0).then(|| format!("{:016x}", self.lease))
     }
 
-    pub(super) fn entry(self) -> ConsistentEntry {
+    pub(crate) fn entry(self) -> ConsistentEntry {
         ConsistentEntry {
             lease: self.lease_id(),
             key: String::from_utf8_lossy(&self.key).into_owned(),
@@ -65,15 +65,15 @@ impl Kv {
 /// A lease, with the time until it ends. The time is -1 if the lease has ended.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Lease {
+pub(crate) struct Lease {
     #[serde(rename = "ID", deserialize_with = "number")]
-    pub(super) id: i64,
+    pub(crate) id: i64,
     #[serde(rename = "TTL", deserialize_with = "number")]
-    pub(super) seconds: i64,
+    pub(crate) seconds: i64,
 }
 
 /// The `key` and the `range_end` for all keys that begin with `prefix`.
-pub(super) fn prefix_range(prefix: &[u8]) -> (Binary, Binary) {
+pub(crate) fn prefix_range(prefix: &[u8]) -> (Binary, Binary) {
     let key = if prefix.is_empty() { &[0] } else { prefix };
     let end = match prefix.iter().rposition(|byte| *byte < u8::MAX) {
         Some(last) => [&prefix[..last], &[prefix[last] + 1]].concat(),
