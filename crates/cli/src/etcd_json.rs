@@ -1,4 +1,4 @@
-//! etcd's JSON: the answers of etcd's API that `dui txn`, `export` and `import` read.
+//! etcd's JSON: the answers of etcd's API that `dui txn`, `export`, `import` and `migrate` read.
 //!
 //! Bytes are in base64, and 64-bit numbers are strings. A field that is empty or 0 is left out.
 
@@ -83,11 +83,11 @@ pub(crate) fn prefix_range(prefix: &[u8]) -> (Binary, Binary) {
     (Binary(key.into()), Binary(end))
 }
 
-fn number<'de, D: Deserializer<'de>>(from: D) -> Result<i64, D::Error> {
+pub(crate) fn number<'de, D: Deserializer<'de>>(from: D) -> Result<i64, D::Error> {
     String::deserialize(from)?.parse().map_err(D::Error::custom)
 }
 
-fn bytes<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
+pub(crate) fn bytes<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
     Ok(Binary::deserialize(from)?.0)
 }
 

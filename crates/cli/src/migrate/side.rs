@@ -10,6 +10,7 @@ use super::batch::Batch;
 use super::gateway::Gateway;
 use super::watch::Watch;
 use super::wire::{Entry, Header, Lease, Leases, Ranged, Transacted, decoded, encoded};
+use crate::etcd_json::prefix_range;
 
 /// The prefix of the keys that store the progress markers (notes) of migrations. These keys are
 /// never copied.
@@ -131,10 +132,7 @@ impl Side {
 
     /// The start of the migrated key range: the smallest possible key that begins with `prefix`.
     pub(super) fn begin(&self) -> Vec<u8> {
-        match self.prefix.is_empty() {
-            true => vec![0],
-            false => self.prefix.as_bytes().into(),
-        }
+        prefix_range(self.prefix.as_bytes()).0.0
     }
 
     /// The progress marker that an earlier migration has written to this store. `None` if there is
@@ -292,13 +290,7 @@ impl Side {
     /// The exclusive end of the migrated key range. This range contains all keys that begin with
     /// `prefix`.
     fn end(&self) -> Vec<u8> {
-        let mut end = self.prefix.as_bytes().to_vec();
-        match end.last_mut() {
-            // The addition cannot overflow, because UTF-8 never contains the byte 255.
-            Some(last) => *last += 1,
-            None => end.push(0),
-        }
-        end
+        prefix_range(self.prefix.as_bytes()).1.0
     }
 
     fn note_key(&self) -> String {

@@ -3,7 +3,8 @@
 use dui_client::{Error, Messages};
 use serde::Deserialize;
 
-use super::wire::{Entry, number};
+use super::wire::Entry;
+use crate::etcd_json::number;
 
 /// The gRPC code `PERMISSION_DENIED`.
 const DENIED: i32 = 7;

@@ -2,8 +2,10 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use serde::{Deserialize, Deserializer};
+use serde::Deserialize;
 use serde_json::{Value, json};
+
+use crate::etcd_json::{bytes, number};
 
 /// The id of a cluster, and its revision.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -131,17 +133,6 @@ pub(super) fn encoded(bytes: impl AsRef<[u8]>) -> String {
 
 pub(super) fn decoded(text: &str) -> Option<Vec<u8>> {
     STANDARD.decode(text).ok()
-}
-
-/// Reads a 64-bit integer. etcd's JSON gateway encodes such integers as strings.
-pub(super) fn number<'de, D: Deserializer<'de>>(from: D) -> Result<i64, D::Error> {
-    let text = String::deserialize(from)?;
-    text.parse().map_err(serde::de::Error::custom)
-}
-
-fn bytes<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
-    let text = String::deserialize(from)?;
-    STANDARD.decode(text).map_err(serde::de::Error::custom)
 }
 
 #[cfg(test)]
