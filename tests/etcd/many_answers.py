@@ -21,11 +21,13 @@ def main(show, seeds):
     for seed in seeds:
         with twins.Twins(show.binary) as pair:
             client = random_requests.Client(pair, seed)
+            difference = ""
             try:
                 client.run(STEPS)
-                show.must(True, f"seed {seed}: the same answers in {STEPS:,} steps, up to revision {client.revision:,}")
-            except AssertionError as difference:
-                show.must(False, str(difference))
+            except AssertionError as found:
+                difference = str(found) or f"seed {seed}: an assertion has failed"
+            same = f"seed {seed}: the same answers in {STEPS:,} steps, up to revision {client.revision:,}"
+            show.must(not difference, difference or same)
         outcomes += client.outcomes
     for name, count in outcomes.most_common():
         show.say(f"     {count:7,} {name}")

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+use std::io::Read;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -14,6 +15,8 @@ use dui_kv::{
 };
 use dui_node::core::Role;
 use dui_node::{Node, Options, Port, Provider};
+use flate2::Compression;
+use flate2::read::GzEncoder;
 use http::Request;
 use http_body_util::{BodyExt, Full};
 use prost::Message;
@@ -407,5 +410,44 @@ async fn all_renewals_that_have_arrived_share_a_log_record() {
         assert_eq!(renewed.count(), 10_000);
         // The leader also writes a few records of its own.
         assert!(records() - before < 10);
+    }
+}
+
+#[tokio::test]
+async fn a_small_compressed_request_cannot_take_much_memory() {
+    let compressed = |message: Vec<u8>| {
+        let mut gzip = Vec::new();
+        let mut encoder = GzEncoder::new(&message[..], Compression::default());
+        encoder.read_to_end(&mut gzip).unwrap();
+        Bytes::from([&[1][..], &(gzip.len() as u32).to_be_bytes(), &gzip].concat())
+    };
+    let read = |key_bytes| {
+        let range = RangeRequest {
+            key: vec![1; key_bytes],
+            ..RangeRequest::default()
+        };
+        let request = Some(dui_kv::Operation::Range(range));
+        let txn = dui_kv::TxnRequest {
+            success: vec![dui_kv::RequestOp { request }],
+            ..dui_kv::TxnRequest::default()
+        };
+        compressed(txn.encode_to_vec())
+    };
+    let only_reads = |key_bytes| Etcd::only_reads("/etcdserverpb.KV/Txn", &read(key_bytes));
+    assert!(only_reads(1 << 20) && !only_reads(3 << 20));
+
+    let alone = TestNode::start("gzip", &[], |options| options.expect = Some(3)).await;
+    for path in [
+        "/etcdserverpb.Auth/Authenticate",
+        "/etcdserverpb.Lease/LeaseKeepAlive",
+    ] {
+        let request = Request::post(path).header("grpc-encoding", "gzip");
+        let request = request.body(Full::new(read(1 << 20))).unwrap();
+        let response = alone.etcd.grpc(request).await;
+        let headers = response.headers().clone();
+        let end = response.into_body().collect().await.unwrap();
+        let status = headers.get("grpc-status");
+        let status = status.or_else(|| end.trailers()?.get("grpc-status"));
+        assert_eq!(status.unwrap(), "8", "{path}");
     }
 }

@@ -167,8 +167,8 @@ impl Etcd {
 }
 
 fn only_reads(path: &str, body: &Bytes) -> Result<bool, Status> {
-    // The handler applies the limits of the node.
-    let limits = Limits::HIGHEST;
+    // No budget counts this decoding, and the client may only read. So raised limits do not apply.
+    let limits = Limits::default();
     let (method, request) = match methods::by_path(path) {
         Found::Method(method) => {
             let message = body.slice(body.len().min(FRAME_BYTES)..);
