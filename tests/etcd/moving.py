@@ -8,11 +8,15 @@ import subprocess
 import unittest
 
 from tests.harness import lab, net, nodes, peers, stores, story
-from tests.harness.story import setUpModule  # noqa: F401
 
 PATIENCE_S = 60
 LEASE, SHORT_LEASE = "7587883422317413890", "7"
 ALL = {"key": "AA==", "range_end": "AA=="}
+
+
+def setUpModule():
+    peers.etcd()
+    story.setUpModule()
 
 
 def coded(text):
