@@ -62,6 +62,7 @@ const FOUNDATION: &[&str] = &[
     "wire",
     "seal",
     "keyring",
+    "managers_key",
     "rotation",
     "reconcile",
     "entry",

@@ -56,12 +56,16 @@ pub enum Bug {
     /// After joining, a node compares its member list with a peer's list at fixed intervals,
     /// without back-off. The node starts a reconciliation after every difference.
     Impatient,
+    /// A node accepts a manager's signature without verifying it.
+    AnySignature,
+    /// A node that demands the proof believes an unsigned rumor that a manager has crashed.
+    Hearsay,
 }
 
 impl Bug {
     /// All deliberate bugs.
     #[cfg(feature = "bugs")]
-    pub const ALL: [Bug; 20] = [
+    pub const ALL: [Bug; 22] = [
         Bug::FlatRefutation,
         Bug::RunlessWindow,
         Bug::StaleSuspicion,
@@ -82,6 +86,8 @@ impl Bug {
         Bug::LoneRefusal,
         Bug::OpenHanded,
         Bug::Impatient,
+        Bug::AnySignature,
+        Bug::Hearsay,
     ];
 
     /// The name of the bug in printed messages, such as `flat-refutation`.
@@ -108,6 +114,8 @@ impl Bug {
             Bug::LoneRefusal => "lone-refusal",
             Bug::OpenHanded => "open-handed",
             Bug::Impatient => "impatient",
+            Bug::AnySignature => "any-signature",
+            Bug::Hearsay => "hearsay",
         }
     }
 }

@@ -205,11 +205,14 @@ impl Keyring {
 }
 
 /// Removes the byte order mark, which some Windows editors write.
-fn without_mark(text: &str) -> &str {
+pub(crate) fn without_mark(text: &str) -> &str {
     text.strip_prefix('\u{feff}').unwrap_or(text)
 }
 
 fn decode(line: &str) -> Result<Key, String> {
+    if line.starts_with("private ") || line.starts_with("public ") {
+        return Err("this is a managers' key: pass its file with --managers-key-file".into());
+    }
     let bytes = STANDARD
         .decode(line)
         .map(Zeroizing::new)

@@ -13,7 +13,7 @@
 //! The node (`dui-node`) and the simulator use the same [`Peer`].
 //!
 //! Each module depends only on modules that come earlier in this list: `bugs`, `clock`,
-//! `id`, `rate`, `wire`, `rotation`, `seal`, `reconcile`, `entry`, `tuning`, `types`,
+//! `id`, `rate`, `managers_key`, `wire`, `rotation`, `seal`, `reconcile`, `entry`, `tuning`, `types`,
 //! `diagnosis`. The next four are `membership`, `gossip`, `discovery` and `entries`,
 //! which never import one another. `peer` is the last module, and combines these four.
 
@@ -26,6 +26,7 @@ pub mod entry;
 mod gossip;
 pub mod id;
 pub mod keyring;
+pub mod managers_key;
 mod membership;
 pub mod peer;
 mod rate;
@@ -45,12 +46,13 @@ pub use entry::{
 };
 pub use id::{ClusterName, Incarnation, MessageCounter, NameError, NodeId, NodeName, RunId};
 pub use keyring::{Key, KeyError, KeyFingerprint, Keyring};
+pub use managers_key::{ManagersKeyError, ManagersKeys};
 pub use peer::{
     Config, Counters, DiscoveryInfo, Dropped, EXAMINATION_LASTS, EXAMINED_MAX, EndOfStream, Event,
     ExamineAlso, Fatal, ForgetError, ForgetReason, Histogram, Holdings, Input, Known,
     LEADER_NUMBER_MAX, LeaderNews, Member, MemberState, Output, Peer, ProviderInfo, PublishError,
-    Record, Refusal, Role, SelfInfo, StateCounts, StreamId, Timer, UNREACHABLE_REMEDY, UserEvent,
-    Why, WhyEntry,
+    Record, Refusal, Role, SelfInfo, StateCounts, StreamId, Timer, UNREACHABLE_REMEDY, Unsigned,
+    UserEvent, Why, WhyEntry,
 };
 pub use seal::Stranger;
 pub use tuning::Tuning;

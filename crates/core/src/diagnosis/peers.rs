@@ -75,6 +75,7 @@ impl Judge {
                 Code::OtherKey,
                 "give both the same --key-file: compare the fingerprints",
             ),
+            Refusal::Unsigned { .. } => (Code::OtherKey, "compare the keys with \"dui keys\""),
             Refusal::OtherVersion { .. } => (Code::OtherVersion, "upgrade the older one"),
             Refusal::OtherProtocol { .. } => {
                 (Code::Unknown, "point it at the port that is meant for it")

@@ -290,6 +290,9 @@ impl Membership {
             Reason::Confirm(subject) => {
                 let verdict = self.crashes.verdict_on_silence(subject.id, refused);
                 self.crashes.own_verdict(subject.id, verdict);
+                if refused {
+                    self.confirm_hearsay(now, subject);
+                }
             }
             Reason::ConfirmFor {
                 subject,
@@ -366,7 +369,11 @@ impl Membership {
         let expired = expired.filter_map(|id| self.table.get(id).map(Entry::subject));
         let mut dead: Vec<Subject> = expired.collect();
         let me = self.table.me();
-        dead.retain(|subject| self.hear_failed(now, *subject, me, Cause::Silence) == Heard::News);
+        dead.retain(|subject| {
+            // Every node reaches its own verdict on a guarded manager. One rumor is enough.
+            let is_spread = self.hearsay.contains_key(&subject.id);
+            self.hear_failed(now, *subject, me, Cause::Silence) == Heard::News && !is_spread
+        });
         if !dead.is_empty() {
             self.acts.push_back(Act::Declare(dead, Cause::Silence));
         }
@@ -375,7 +382,7 @@ impl Membership {
     /// Whether to ignore this evidence that a member is dead. The evidence is ignored if the member
     /// still sends packets and earlier evidence of this kind turned out to be wrong. In that case,
     /// the member's address is probably wrong or blocked.
-    fn is_dismissed(&mut self, now: Now, id: NodeId, evidence: Evidence) -> bool {
+    pub(super) fn is_dismissed(&mut self, now: Now, id: NodeId, evidence: Evidence) -> bool {
         if self.bugs.has(Bug::Undamped) || !self.damping.dismisses(now.mono, id, evidence) {
             return false;
         }

@@ -22,6 +22,7 @@ mod entry;
 mod evidence;
 mod failure_detector;
 mod forgotten;
+mod hearsay;
 mod probe;
 mod reaper;
 mod retired;
@@ -32,7 +33,7 @@ mod suspects;
 mod suspicion;
 mod table;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -61,6 +62,13 @@ pub(crate) use table::{Change, Table};
 pub(crate) struct Membership {
     table: Table,
     retired: Retired,
+    /// The members that left while they were listed as managers. Anybody can add to `retired`, so
+    /// that list must not keep a guarded manager out.
+    retired_managers: Retired,
+    /// Whether the caller lets only signed records and leaves of managers through.
+    guards_managers: bool,
+    /// The verdicts on guarded managers that this node has heard, and not reached itself.
+    hearsay: BTreeMap<NodeId, (Cause, NodeId)>,
     forgotten: Forgotten,
     detector: FailureDetector,
     suspects: Suspects,
@@ -88,6 +96,9 @@ impl Membership {
     ) -> Self {
         Self {
             retired: Retired::default(),
+            retired_managers: Retired::default(),
+            guards_managers: false,
+            hearsay: BTreeMap::new(),
             forgotten: Forgotten::new(forgotten),
             detector: FailureDetector::new(now.mono, interval, &tuning, bugs, rng),
             suspects: Suspects::new(me.id, interval, tuning),
@@ -218,6 +229,19 @@ impl Membership {
         let incarnation = member.as_ref().map_or(Incarnation(0), |it| it.incarnation);
         self.hear_forget(id);
         (member, Subject { id, incarnation })
+    }
+
+    /// Sets whether managers are [guarded](hearsay).
+    pub(crate) fn guard_managers(&mut self, guards: bool) {
+        self.guards_managers = guards;
+    }
+
+    /// Drops a worker that is listed under the id of the manager `id`. Its record was forged
+    /// before this node knew the manager, and may have a higher incarnation than the true one.
+    pub(crate) fn drop_impostor(&mut self, id: NodeId) {
+        if self.guards_managers && id != self.table.me() && !self.is_manager(id) {
+            self.drop_member(id, ForgetReason::Reaped);
+        }
     }
 
     /// Records which of our encryption salts the member `id` knows. A member knows a salt if its
@@ -381,6 +405,7 @@ impl Membership {
         self.detector.settled(id);
         self.crashes.settled(id);
         self.suspects.remove(id);
+        self.hearsay.remove(&id);
     }
 
     fn drop_member(&mut self, id: NodeId, reason: ForgetReason) {

@@ -15,7 +15,7 @@ use super::story::Fact;
 use crate::bugs::Bug;
 use crate::clock::Now;
 use crate::id::{Incarnation, NodeId};
-use crate::types::{Event, ForgetReason, MemberState};
+use crate::types::{Event, ForgetReason, MemberState, Role};
 use crate::wire::{MemberInfo, MemberRecord, Subject};
 
 /// Maximum number of members in the member list, in any state.
@@ -46,6 +46,15 @@ impl Membership {
         if is_ahead(now, info.incarnation) {
             return Heard::Ahead;
         }
+        let signed = self.guards_managers && info.role == Role::Manager;
+        let listed = self.table.get(info.id);
+        if signed && listed.is_some_and(|entry| entry.info.incarnation >= info.incarnation) {
+            self.drop_impostor(info.id);
+        }
+        let retired = match signed {
+            true => &self.retired_managers,
+            false => &self.retired,
+        };
         let full = self.table.len() >= MEMBERS_MAX;
         match self.table.get_mut(info.id) {
             Some(entry)
@@ -58,7 +67,7 @@ impl Membership {
                 return Heard::Old;
             }
             Some(_) => {}
-            None if self.retired.has_left(now.mono, subject) => return Heard::Old,
+            None if retired.has_left(now.mono, subject) => return Heard::Old,
             None if full => return Heard::Old,
             None => {}
         }
@@ -72,6 +81,7 @@ impl Membership {
 
     /// Handles an accusation: the node `by` got no answer from the member `subject`.
     pub(crate) fn hear_suspect(&mut self, now: Now, subject: Subject, by: NodeId) -> Heard {
+        let subject = self.as_signed(subject);
         if subject.id == self.table.me() {
             return self.refute_above(now, subject.incarnation);
         }
@@ -143,6 +153,9 @@ impl Membership {
             return Heard::Ahead;
         }
         self.retired.left(now.mono, subject);
+        if self.is_manager(subject.id) {
+            self.retired_managers.left(now.mono, subject);
+        }
         self.end_life(now, subject, None, subject.id)
     }
 
@@ -209,6 +222,7 @@ impl Membership {
         let process = (info.run, info.address);
         self.table.put(now, info);
         self.crashes.settled(id);
+        self.hearsay.remove(&id);
         self.claims.take(id);
         if !self.bugs.has(Bug::StaleSuspicion) {
             self.suspects.remove(id);
@@ -256,13 +270,15 @@ impl Membership {
 
     /// Adds the new node `id` to the member list, after the node has answered at its announced
     /// address. If another member is listed at that address, removes that member. Exception: a
-    /// member that may have moved to another address stays in the list.
+    /// member that may have moved to another address stays in the list. So does a guarded manager
+    /// if the new node is a worker: a superseded voter counts as gone for good.
     pub(super) fn grant_claim(&mut self, now: Now, id: NodeId) {
         let Some(info) = self.claims.take(id) else {
             return;
         };
         for old in self.table.others_at(info.address, id) {
-            if old != self.table.me() && !self.may_have_moved(old, id) {
+            let outranks = self.is_guarded(old) && info.role == Role::Worker;
+            if old != self.table.me() && !outranks && !self.may_have_moved(old, id) {
                 self.drop_member(old, ForgetReason::Superseded);
             }
         }

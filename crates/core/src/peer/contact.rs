@@ -159,9 +159,8 @@ impl Peer {
             .sample(WELCOME_MEMBERS, &mut self.rng, |id| id == newcomer);
         let packer = &self.outbox.packer;
         let records = records(&self.membership, &some);
-        let (len, put) = (MemberRecord::encoded_len, |packet: &mut Packet, record| {
-            packet.members.records.push(record);
-        });
+        let len = |record: &MemberRecord| packer.record_len(record);
+        let put = |packet: &mut Packet, record| packet.members.records.push(record);
         for packet in packer.list(path, packet, records, len, put) {
             self.send(path, Some(newcomer), packet);
         }

@@ -14,6 +14,9 @@
 //! In a reconciliation, nodes compare their member lists one key range at a time. When a node sends
 //! the range that starts at the lowest key, it adds a fingerprint of its forgotten ids. A node
 //! without forgotten ids omits this fingerprint.
+//!
+//! A node that demands the proof takes only signed ids. It asks a manager about the others, in the
+//! same way as it asks for member records.
 
 use super::leading::begins;
 use super::pack::Packer;
@@ -25,6 +28,8 @@ use crate::wire::{self, Packet, Path, section};
 /// Maximum number of forgotten ids in one answer. If the receiver lacks more ids, it notices that
 /// the fingerprints still differ, and asks again.
 const IDS_MAX: usize = 512;
+/// The same limit for ids with proofs. A manager signs them within a few milliseconds.
+const SIGNED_IDS_MAX: usize = 64;
 /// The encoded size of one node id in a packet, in bytes.
 const ID_BYTES: usize = 19;
 
@@ -59,7 +64,9 @@ pub(super) fn compare(
         [] if said.ranges.first().is_some_and(begins) => &none,
         theirs => theirs,
     };
-    if theirs.is_empty() && said.forgotten_ids.is_empty() {
+    let asked = said.want.iter().map(|key| wire::member_of_key(key).id);
+    let asked: Vec<NodeId> = asked.filter(|id| forgotten.has(*id)).collect();
+    if theirs.is_empty() && said.forgotten_ids.is_empty() && asked.is_empty() {
         return None;
     }
     let answer = reconcile::answer(forgotten.keys(), theirs);
@@ -72,11 +79,20 @@ pub(super) fn compare(
         let first = packer.empty();
         answers.extend(packer.list(path, first, answer.reply, wire::range_len, put));
     }
-    let lacking = answer.theirs_missing.iter().take(IDS_MAX);
-    let lacking: Vec<NodeId> = lacking.map(|key| wire::member_of_key(key).id).collect();
+    let most = if packer.proof_bytes == 0 {
+        IDS_MAX
+    } else {
+        SIGNED_IDS_MAX
+    };
+    let lacking = answer
+        .theirs_missing
+        .iter()
+        .map(|key| wire::member_of_key(key).id);
+    let lacking: Vec<NodeId> = lacking.chain(asked).take(most).collect();
     if !lacking.is_empty() {
         let put = |packet: &mut Packet, id| packet.members.forgotten_ids.push(id);
-        answers.extend(packer.list(path, packer.empty(), lacking, |_| ID_BYTES, put));
+        let len = |_: &NodeId| ID_BYTES + packer.proof_bytes;
+        answers.extend(packer.list(path, packer.empty(), lacking, len, put));
     }
     Some(Compared { told, answers })
 }

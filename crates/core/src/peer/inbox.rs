@@ -13,6 +13,7 @@
 use std::net::SocketAddr;
 
 use super::Peer;
+use super::signatures::Offer;
 use crate::bugs::Bug;
 use crate::clock::Now;
 use crate::id::NodeId;
@@ -96,14 +97,15 @@ impl Peer {
             let known = self.membership.table().by_prefix(packet.from);
             packet.from = known.unwrap_or(packet.from);
         }
+        let offer = self.outbox.signatures.offered_in(&opened.plain);
         match (opened.standing, path) {
             (Standing::Clear, Path::Packet(from)) => {
                 self.handle_in_clear(now, from, bytes.len(), &mut packet);
             }
             (Standing::Clear | Standing::Proven, _) => {
-                self.handle_packet(now, path, &mut packet);
+                self.handle_packet(now, path, &mut packet, offer);
             }
-            (Standing::Unproven(proof), _) => self.prove(now, path, &mut packet, proof),
+            (Standing::Unproven(proof), _) => self.prove(now, path, &mut packet, offer, proof),
         }
     }
 
@@ -164,7 +166,8 @@ impl Peer {
                     // send a challenge, because the sender would get challenges from many receivers
                     // at the same time. The same rumors also arrive by gossip.
                     Ok(mut packet) if self.believes_all(&standing, packet.from) => {
-                        self.handle_packet(now, Path::Multicast(from), &mut packet);
+                        let offer = self.outbox.signatures.offered_in(&plain);
+                        self.handle_packet(now, Path::Multicast(from), &mut packet, offer);
                     }
                     Ok(_) => {}
                     Err(error) => self.refuse_undecoded(now, from, error),
@@ -188,12 +191,12 @@ impl Peer {
 
     /// Accepts the packet if it echoes our cookie. The echo proves that the packet is not a replay.
     /// If the echo is missing or wrong, sends a challenge.
-    fn prove(&mut self, now: Now, path: Path, packet: &mut Packet, proof: Unproven) {
+    fn prove(&mut self, now: Now, path: Path, packet: &mut Packet, offer: Offer, proof: Unproven) {
         if packet.echo == Some(self.outbox.seal.cookie()) {
             let cookie = self.outbox.seal.cookie();
             if self.outbox.seal.admit(proof, cookie, &mut self.rng) {
                 self.after_admission(cookie);
-                self.handle_packet(now, path, packet);
+                self.handle_packet(now, path, packet, offer);
             } else {
                 self.outbox.counters.dropped.replay += 1;
             }
@@ -240,13 +243,13 @@ impl Peer {
         }
         let trusting = self.examinations.examiner || self.config.bugs().has(Bug::OpenHanded);
         if trusting || self.outbox.reach.is_proven(from) {
-            return self.handle_packet(now, path, packet);
+            return self.handle_packet(now, path, packet, Offer::default());
         }
         if !self.membership.table().is_listed_at(from) {
             return self.challenge(now, path, packet);
         }
         self.outbox.reach.limit(bytes);
-        self.handle_packet(now, path, packet);
+        self.handle_packet(now, path, packet, Offer::default());
         if self.outbox.reach.left_out() {
             // Some answers were dropped, because this node sends only a limited number of bytes to
             // an unverified address. Send an empty packet; `send_packet` adds our cookie to it.

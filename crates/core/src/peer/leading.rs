@@ -105,6 +105,11 @@ impl Leading {
         self.news.as_ref()
     }
 
+    /// The voters according to the news.
+    pub(super) fn voters(&self) -> &[NodeId] {
+        self.news.as_ref().map_or(&[], |news| &news.voters)
+    }
+
     pub(super) fn is_confirmed(&self) -> bool {
         self.confirmed
     }

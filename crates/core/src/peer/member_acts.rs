@@ -138,7 +138,16 @@ impl Peer {
                 self.outbox.detours.forget(member.id);
                 self.discovery.unmeet(member.id);
             }
-            Event::MemberSuspect(_) => self.outbox.counters.suspicions += 1,
+            Event::MemberSuspect(member) => {
+                self.outbox.counters.suspicions += 1;
+                // The accuser may have kept the rumor from the manager. A ping tells it.
+                if [self.config.id, member.id]
+                    .iter()
+                    .all(|id| self.membership.is_guarded(*id))
+                {
+                    self.membership.look_at(now, member.id, &mut self.rng);
+                }
+            }
             Event::MemberFailed(member) => {
                 self.outbox.counters.failures += 1;
                 self.entries.gate_mut().forget(member.id);

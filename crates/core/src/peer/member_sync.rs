@@ -321,7 +321,8 @@ impl MemberSync {
         ask.truncate(ITEMS_MAX);
         let records = records(held.membership, &ids);
         if !records.is_empty() {
-            let (first, len) = (held.packer.empty(), MemberRecord::encoded_len);
+            let first = held.packer.empty();
+            let len = |record: &MemberRecord| held.packer.record_len(record);
             self.send_list(held, with, first, records, len, |packet, record| {
                 packet.members.records.push(record);
             });

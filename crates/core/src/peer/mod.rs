@@ -10,6 +10,7 @@ mod act;
 mod address;
 mod commands;
 mod contact;
+mod demand;
 mod detour;
 mod doctor;
 mod ending;
@@ -35,6 +36,8 @@ mod refuse;
 mod rumors;
 mod send;
 mod shared;
+mod signatures;
+mod signing;
 mod spread;
 mod streams;
 mod tend;
@@ -53,6 +56,7 @@ use crate::discovery::Discovery;
 use crate::entries::Entries;
 use crate::gossip::Gossip;
 use crate::id::MessageCounter;
+use crate::managers_key::ManagersKeys;
 use crate::membership::Membership;
 use crate::seal::Seal;
 use crate::tuning::Tuning;
@@ -67,6 +71,7 @@ use outbox::Outbox;
 use pack::Packer;
 use refusals::Refusals;
 use rumors::Rumors;
+use signatures::Signatures;
 use streams::Streams;
 
 /// If a wake-up is later than planned by more than this time, the node assumes that its process was
@@ -101,6 +106,10 @@ pub struct Peer {
     ending: Ending,
     examinations: Examinations,
     refusals: Refusals,
+    /// How often each kind of statement was refused for lack of proof.
+    unsigned: [u64; Unsigned::ALL.len()],
+    /// When to review the stored signatures. `None` without a managers' key.
+    review_at: Option<Mono>,
     outbox: Outbox,
 }
 
@@ -113,10 +122,29 @@ impl Peer {
     /// Starts a node with custom protocol parameters. Simulations use this method instead of
     /// [`Peer::new`]. All nodes of a cluster must use the same parameters.
     pub fn tuned(config: Config, tuning: &Tuning, now: Now, seed: [u8; 32]) -> Self {
-        Self::begin(config, tuning, now, seed, false)
+        Self::with_managers_keys(config, ManagersKeys::default(), tuning, now, seed)
     }
 
-    fn begin(config: Config, tuning: &Tuning, now: Now, seed: [u8; 32], examiner: bool) -> Self {
+    /// The same as [`Peer::tuned`], for a node that signs or verifies from its first packet on. The
+    /// caller checks that the keys [fit](ManagersKeys::fit).
+    pub fn with_managers_keys(
+        config: Config,
+        keys: ManagersKeys,
+        tuning: &Tuning,
+        now: Now,
+        seed: [u8; 32],
+    ) -> Self {
+        Self::begin(config, keys, tuning, now, seed, false)
+    }
+
+    fn begin(
+        config: Config,
+        keys: ManagersKeys,
+        tuning: &Tuning,
+        now: Now,
+        seed: [u8; 32],
+        examiner: bool,
+    ) -> Self {
         let mut rng = ChaCha12Rng::from_seed(seed);
         let seal = Seal::new(config.keys.clone(), &mut rng);
         let info = MemberInfo {
@@ -139,7 +167,9 @@ impl Peer {
             me: id,
             cluster: config.cluster.clone(),
             room: Room::beside(seal.overhead()),
+            proof_bytes: 0,
         };
+        let signatures = Signatures::new(config.cluster.clone(), bugs);
         let mut peer = Self {
             rng,
             membership,
@@ -154,9 +184,12 @@ impl Peer {
             ending: Ending::default(),
             examinations: Examinations::new(examiner),
             refusals: Refusals::default(),
-            outbox: Outbox::new(now.mono, packer, seal, examiner),
+            unsigned: Default::default(),
+            review_at: None,
+            outbox: Outbox::new(now.mono, packer, seal, signatures, examiner),
             config,
         };
+        peer.use_managers_keys(now, keys);
         peer.outbox.counters.rumors_originated += 1;
         let alive = peer.rumors.my_alive();
         peer.rumors.gossip.spread(now.mono, alive, None);
@@ -167,7 +200,8 @@ impl Peer {
     /// Starts an examiner: a process that only tests its connectivity to other nodes
     /// (`dui doctor`). The nodes answer the examiner, but never list it as a member.
     pub fn examiner(config: Config, now: Now, seed: [u8; 32]) -> Self {
-        Self::begin(config, &Tuning::default(), now, seed, true)
+        let keys = ManagersKeys::default();
+        Self::begin(config, keys, &Tuning::default(), now, seed, true)
     }
 
     /// Whether the process was suspended since the last input, for example by SIGSTOP, a paused VM

@@ -11,6 +11,7 @@ use super::limits::Limits;
 use super::pack::Packer;
 use super::pause::Pauses;
 use super::reach::Reach;
+use super::signatures::Signatures;
 use crate::clock::Mono;
 use crate::seal::{Channel, Seal};
 use crate::types::{Counters, Event, Output, StreamId, Timer};
@@ -25,6 +26,7 @@ const OUTPUTS_KEPT: usize = 64;
 pub(super) struct Outbox {
     pub(super) packer: Packer,
     pub(super) seal: Seal,
+    pub(super) signatures: Signatures,
     pub(super) reach: Reach,
     pub(super) limits: Limits,
     pub(super) detours: Detours,
@@ -42,10 +44,17 @@ pub(super) struct Outbox {
 }
 
 impl Outbox {
-    pub(super) fn new(now: Mono, packer: Packer, seal: Seal, examiner: bool) -> Self {
+    pub(super) fn new(
+        now: Mono,
+        packer: Packer,
+        seal: Seal,
+        signatures: Signatures,
+        examiner: bool,
+    ) -> Self {
         Self {
             packer,
             seal,
+            signatures,
             reach: Reach::default(),
             limits: Limits::default(),
             detours: Detours::default(),
@@ -94,7 +103,7 @@ impl Outbox {
         packet: &Packet,
         rng: &mut ChaCha12Rng,
     ) {
-        let plain = packet.encode(&self.packer.cluster);
+        let plain = self.signatures.encode(packet);
         let sealed = self.seal.seal_to(self.present, address, &plain, rng);
         assert!(
             sealed.len() <= PACKET_BYTES_MAX,
@@ -117,7 +126,7 @@ impl Outbox {
 
     /// Sends a frame. The I/O layer encrypts the stream and protects it against replays.
     pub(super) fn send_frame(&mut self, stream: StreamId, packet: &Packet) {
-        let bytes = packet.encode(&self.packer.cluster);
+        let bytes = self.signatures.encode(packet);
         assert!(
             bytes.len() <= FRAME_BYTES_MAX,
             "frames are packed by their room"
@@ -127,7 +136,7 @@ impl Outbox {
 
     /// Sends a packet once to all nodes that listen on the discovery sockets.
     pub(super) fn send_multicast(&mut self, packet: &Packet, rng: &mut ChaCha12Rng) {
-        let plain = packet.encode(&self.packer.cluster);
+        let plain = self.signatures.encode(packet);
         let sealed = self.seal.seal(Channel::Packet, &plain, rng);
         if sealed.len() <= PACKET_BYTES_MAX {
             self.push(Output::Beacon { bytes: sealed });

@@ -1,7 +1,7 @@
 //! Pack: divides lists into packets of the right size.
 
 use crate::id::{ClusterName, NodeId};
-use crate::wire::{FIXED_BYTES, Packet, Path, Room};
+use crate::wire::{FIXED_BYTES, MemberRecord, Packet, Path, Room, Signed};
 
 /// The number of bytes that each packet reserves for a cookie. The cookie is added after the packet
 /// is filled. The cookie goes into the field `echo`, or into `challenge` if there is no cluster
@@ -14,12 +14,24 @@ pub(super) struct Packer {
     pub(super) me: NodeId,
     pub(super) cluster: ClusterName,
     pub(super) room: Room,
+    /// The room that a signed item needs for its proof. It is 0 without a managers' key.
+    pub(super) proof_bytes: usize,
 }
 
 impl Packer {
     /// A packet without any section.
     pub(super) fn empty(&self) -> Packet {
         Packet::new(self.me)
+    }
+
+    /// The room for the proof of an item that says `signed`.
+    pub(super) fn proof_len(&self, signed: Option<Signed<'_>>) -> usize {
+        self.proof_bytes * usize::from(signed.is_some_and(|it| !it.is_of_worker()))
+    }
+
+    /// The size of a member record, with its proof.
+    pub(super) fn record_len(&self, record: &MemberRecord) -> usize {
+        record.encoded_len() + self.proof_len(Signed::of_record(record))
     }
 
     /// Adds `items` to the packet `first`, and to as many further packets as needed.
@@ -36,7 +48,8 @@ impl Packer {
         let mut full = Vec::new();
         // The packet `first` may already be longer than [`FIXED_BYTES`]. The extra bytes
         // reduce the room for items.
-        let besides = first.encode(&self.cluster).len() + ECHO_BYTES;
+        let proofs = self.proof_bytes * Signed::all_in(&first).count();
+        let besides = first.encode(&self.cluster).len() + proofs + ECHO_BYTES;
         let mut used = besides.saturating_sub(FIXED_BYTES);
         for item in items {
             let bytes = len(&item);

@@ -5,13 +5,14 @@ use super::contact::WELCOME_MEMBERS;
 use super::forgetting::{self, Compared};
 use super::member_sync::{Held, records};
 use super::rumors::ungroup;
+use super::signatures::Offer;
 use crate::bugs::Bug;
 use crate::clock::Now;
 use crate::entries::{Moment, Source};
 use crate::id::{Incarnation, NodeId};
 use crate::membership::Heard;
-use crate::types::{Event, MemberState};
-use crate::wire::{Body, CLOCK_EVERY, Greeting, MemberRecord, Packet, Path, section};
+use crate::types::{Event, MemberState, Unsigned};
+use crate::wire::{Body, CLOCK_EVERY, Greeting, MemberRecord, Packet, Path, Signed, section};
 
 /// Number of members that the answer to a hello does not list: the sender and the receiver.
 const UNNAMED: usize = 2;
@@ -34,7 +35,13 @@ enum Author {
 
 impl Peer {
     /// Handles a packet that has passed the checks against replays and forged addresses.
-    pub(super) fn handle_packet(&mut self, now: Now, path: Path, packet: &mut Packet) {
+    pub(super) fn handle_packet(
+        &mut self,
+        now: Now,
+        path: Path,
+        packet: &mut Packet,
+        mut offer: Offer,
+    ) {
         let from = packet.from;
         if let Some(cookie) = packet.challenge {
             self.handle_challenge(now, path, from, cookie);
@@ -43,13 +50,19 @@ impl Peer {
         if self.examinations.examiner {
             return self.handle_as_examiner(path, packet);
         }
+        let own_end = packet.meeting.forgotten.filter(|id| *id == self.config.id);
         match self.author(from) {
-            Author::Ourselves => self.handle_own_id(now, path, packet),
             // Do not answer this packet. Otherwise two nodes that have forgotten each other would
             // answer each other forever.
             Author::Forgotten if packet.meeting.forgotten.is_some() => {}
             Author::Forgotten => self.send_forgotten(path, from),
-            Author::Another => self.handle_sections(now, path, packet),
+            // An answer to the rest of this packet would only bring the same claim again.
+            _ if !self.passes(now, path, own_end.map(Signed::Forget), &mut offer) => {}
+            Author::Ourselves => self.handle_own_id(now, path, packet, &mut offer),
+            Author::Another => self.handle_sections(now, path, packet, &mut offer),
+        }
+        if offer.forged {
+            self.refuse_unsigned(now, Unsigned::Signature, path.address());
         }
     }
 
@@ -65,10 +78,12 @@ impl Peer {
 
     /// Handles a packet whose sender has our own id. The sender is a copy of this node,
     /// or the packet is our own multicast.
-    fn handle_own_id(&mut self, now: Now, path: Path, packet: &mut Packet) {
+    fn handle_own_id(&mut self, now: Now, path: Path, packet: &mut Packet, offer: &mut Offer) {
         let from = packet.from;
         for rumor in std::mem::take(&mut packet.rumors) {
-            if let Body::Alive(info) = rumor.body {
+            if let Body::Alive(info) = rumor.body
+                && self.passes(now, path, Some(Signed::Member(&info)), offer)
+            {
                 self.membership.hear_alive(now, info, &mut self.rng);
             }
         }
@@ -86,7 +101,7 @@ impl Peer {
     }
 
     /// Handles a packet from another node, section by section.
-    fn handle_sections(&mut self, now: Now, path: Path, packet: &mut Packet) {
+    fn handle_sections(&mut self, now: Now, path: Path, packet: &mut Packet, offer: &mut Offer) {
         let from = packet.from;
         let source = match path {
             Path::Packet(source) => Some(source),
@@ -95,7 +110,7 @@ impl Peer {
         self.membership.heard(now, from, source);
         let incarnation = self.membership.myself().incarnation;
         let greets = packet.meeting.greeting.is_some() || !packet.rumors.is_empty();
-        self.handle_news(now, path, packet);
+        self.handle_news(now, path, packet, offer);
         if let Path::Multicast(_) = path {
             return self.drain_acts(now);
         }
@@ -107,8 +122,11 @@ impl Peer {
         if let (Some(purpose), Some(stream)) = (packet.stream, path.stream()) {
             self.streams.spoken(stream, from, purpose);
         }
+        packet
+            .leader
+            .take_if(|news| !self.passes(now, path, Some(Signed::Leader(news)), offer));
         self.handle_leader(now, path, packet);
-        self.handle_forgotten_ids(now, path, from, &packet.members);
+        self.handle_forgotten_ids(now, path, packet, offer);
         self.handle_reconciliation(now, path, packet);
         if packet.meeting.forgotten == Some(self.config.id) {
             // Send no correction. The sender would answer each correction with the same claim, so
@@ -135,14 +153,18 @@ impl Peer {
     }
 
     /// Handles the rumors, member records and events in `packet`.
-    fn handle_news(&mut self, now: Now, path: Path, packet: &mut Packet) {
+    fn handle_news(&mut self, now: Now, path: Path, packet: &mut Packet, offer: &mut Offer) {
         let from = packet.from;
         for rumor in &packet.rumors {
-            self.handle_rumor(now, path, from, rumor);
+            if self.passes(now, path, Signed::of_rumor(&rumor.body), offer) {
+                self.handle_rumor(now, path, from, rumor);
+            }
         }
         self.handle_ids(now, path, from, &packet.gossip.ids);
-        for record in packet.members.records.iter().cloned() {
-            self.handle_record(now, from, record);
+        for record in &packet.members.records {
+            if self.passes(now, path, Signed::of_record(record), offer) {
+                self.handle_record(now, from, record.clone());
+            }
         }
         for event in std::mem::take(&mut packet.events.records) {
             let gate = self.entries.gate_mut();
@@ -284,13 +306,8 @@ impl Peer {
 
     /// Compares the sender's forgotten ids with ours. This method also runs if the sender has no
     /// forgotten ids.
-    fn handle_forgotten_ids(
-        &mut self,
-        now: Now,
-        path: Path,
-        from: NodeId,
-        said: &section::Members,
-    ) {
+    fn handle_forgotten_ids(&mut self, now: Now, path: Path, packet: &Packet, offer: &mut Offer) {
+        let (from, said) = (packet.from, &packet.members);
         if self.leave.is_begun() || !self.membership.is_live(from) {
             return;
         }
@@ -299,7 +316,7 @@ impl Peer {
         let Some(Compared { told, answers }) = compared else {
             return;
         };
-        for id in told {
+        for id in self.proven_forgets(now, path, packet, told, offer) {
             if id == self.config.id {
                 self.handle_own_end(now, path);
             } else if self.handle_forget(id) == Heard::News {
@@ -326,9 +343,9 @@ impl Peer {
     }
 
     /// Handles another node's claim that our own id was forgotten. This node checks the claim with
-    /// other nodes before it stops.
+    /// other nodes before it stops, unless the claim had to be signed to get here.
     pub(super) fn handle_own_end(&mut self, now: Now, path: Path) {
-        if self.config.bugs().has(Bug::GullibleEnd) {
+        if self.demands_proof() || self.config.bugs().has(Bug::GullibleEnd) {
             self.ending.end();
         } else {
             let (members, rng) = (&self.membership, &mut self.rng);

@@ -64,7 +64,8 @@ impl Peer {
             Refusal::OtherProtocol { .. } => self.outbox.counters.dropped.malformed += 1,
             Refusal::ClockAhead { .. }
             | Refusal::TimestampAhead { .. }
-            | Refusal::NotForgotten { .. } => {}
+            | Refusal::NotForgotten { .. }
+            | Refusal::Unsigned { .. } => {}
         }
         if let (Some(from), Some(stranger)) = (refusal.from(), stranger) {
             self.turned_away(now, from, Way::Stream, stranger);

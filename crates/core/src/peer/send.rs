@@ -11,7 +11,7 @@ use super::{PERSIST_INTERVAL, Peer, ending};
 use crate::clock::{Mono, Now};
 use crate::id::NodeId;
 use crate::types::{EndOfStream, Event, Fatal, Output, Refusal, StreamId};
-use crate::wire::{Packet, Path, Purpose};
+use crate::wire::{Body, Packet, Path, Purpose, Signed};
 
 impl Peer {
     // --- packets ---
@@ -33,7 +33,7 @@ impl Peer {
                 Some(to) => self.send_by_detour(address, to, packet),
                 None => self.send_packet(address, to, packet),
             },
-            Path::Stream(stream, _) => self.outbox.send_frame(stream, &packet),
+            Path::Stream(stream, _) => self.send_frame(stream, &packet),
             Path::Multicast(_) => {}
         }
     }
@@ -65,6 +65,7 @@ impl Peer {
         if packet.challenge.is_none() && self.asks_for_echo(&packet) {
             packet.challenge = self.outbox.wanted_echo(address);
         }
+        self.vouch(Signed::all_in(&packet));
         self.outbox.send_packet(address, &packet, &mut self.rng);
     }
 
@@ -96,6 +97,11 @@ impl Peer {
 
     // --- streams ---
 
+    fn send_frame(&mut self, stream: StreamId, packet: &Packet) {
+        self.vouch(Signed::all_in(packet));
+        self.outbox.send_frame(stream, packet);
+    }
+
     /// Asks a member for something that is too large for a packet.
     pub(super) fn ask_by_stream(&mut self, from: NodeId, mut packet: Packet) {
         if let Some(entry) = self.membership.table().get(from) {
@@ -117,7 +123,7 @@ impl Peer {
         let stream = self.streams.start(present, to, peer, first.stream?)?;
         first.brief = false;
         self.outbox.push(Output::StreamOpen { stream, to });
-        self.outbox.send_frame(stream, &first);
+        self.send_frame(stream, &first);
         Some(stream)
     }
 
@@ -165,7 +171,8 @@ impl Peer {
         if !self.streams.adjusts_ring(now.mono) || self.leave.is_begun() {
             return;
         }
-        let successors = successors(self.config.id, self.membership.live());
+        let mut successors = successors(self.config.id, self.membership.live());
+        successors.extend(self.watched_voters());
         self.say_goodbye(self.streams.surplus(&successors));
         for peer in successors {
             let entry = self.membership.table().get(peer);
@@ -195,8 +202,10 @@ impl Peer {
         if self.leave.is_begun() {
             return;
         }
+        // Any member can open a stream in the name of a voter, and close it.
+        let counts = |peer| stream.ours || !self.watched_voters().any(|voter| voter == peer);
         match (how, stream.peer) {
-            (EndOfStream::Closed, Some(peer)) if stream.ring => {
+            (EndOfStream::Closed, Some(peer)) if stream.ring && counts(peer) => {
                 self.membership.stream_lost(now, peer, &mut self.rng);
             }
             (EndOfStream::Refused, _) if stream.ours => {
@@ -215,6 +224,8 @@ impl Peer {
             match act {
                 Act::Send(path, to, packet) => self.send(path, to, packet),
                 Act::AskByStream(from, packet) => self.ask_by_stream(from, packet),
+                Act::Spread(Body::Forget(subject))
+                    if self.demands_proof() && !self.can_prove(Signed::Forget(subject.id)) => {}
                 Act::Spread(body) => self.originate(now, body),
                 Act::Tell(event) => self.outbox.tell(event),
                 Act::RefuseAhead(origin, timestamp) => {
@@ -231,6 +242,11 @@ impl Peer {
 
     pub(super) fn drain_leading(&mut self, now: Now) {
         let acts = std::mem::take(&mut self.leading.acts);
+        if !acts.is_empty() && self.demands_proof() {
+            // The voters may have changed.
+            self.drop_impostors(now);
+            self.streams.view_changed(now.mono);
+        }
         self.carry_out(now, acts);
     }
 

@@ -11,7 +11,7 @@ use crate::gossip::What;
 use crate::id::NodeId;
 use crate::membership::{Cause, Change, Heard};
 use crate::types::{MemberState, Refusal};
-use crate::wire::{Body, MemberRecord, Packet, Path, Rumor, RumorId, RumorIds, Subject};
+use crate::wire::{Body, MemberRecord, Packet, Path, Rumor, RumorId, RumorIds, Signed, Subject};
 
 /// Maximum size in bytes of one rumor id in a list. Ids with the same `origin` and `run` are
 /// encoded together, and need less space.
@@ -21,6 +21,8 @@ impl Peer {
     /// Creates a rumor, and starts to spread it.
     pub(super) fn originate(&mut self, now: Now, body: Body) {
         let rumor = self.rumors.originate(body);
+        // Sign now, because newer news may have replaced this news when the rumor is sent.
+        self.vouch(Signed::of_rumor(&rumor.body));
         self.outbox.counters.rumors_originated += 1;
         self.membership.set_messages(rumor.id.counter);
         let concerns_all = matches!(
@@ -101,7 +103,8 @@ impl Peer {
                 };
                 let mut news = Heard::Old;
                 for subject in subjects {
-                    if self.membership.hear_failed(now, *subject, by, cause) == Heard::News {
+                    let (members, rng) = (&mut self.membership, &mut self.rng);
+                    if members.hear_verdict(now, *subject, by, cause, rng) == Heard::News {
                         news = Heard::News;
                     }
                 }
@@ -260,7 +263,9 @@ impl Peer {
         let (packer, gossip) = (&self.outbox.packer, &self.rumors.gossip);
         // Use the length that the gossip component has stored. To compute the length again, we
         // would have to encode the rumor.
-        let len = |rumor: &Rumor| gossip.bytes_of(rumor.id);
+        let len = |rumor: &Rumor| {
+            gossip.bytes_of(rumor.id) + packer.proof_len(Signed::of_rumor(&rumor.body))
+        };
         let put = |packet: &mut Packet, rumor| packet.rumors.push(rumor);
         let packets = packer.list(path, packer.empty(), rumors, len, put);
         for packet in packets {

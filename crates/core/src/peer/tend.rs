@@ -30,6 +30,7 @@ impl Peer {
         self.tend_entries(now);
         self.tend_examination(now);
         self.tend_refusals(now);
+        self.review_signatures(now);
         if self.discovery.take_known_changed() {
             self.persist_soon(now.mono);
         }

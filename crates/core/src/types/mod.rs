@@ -8,6 +8,7 @@ mod leader;
 mod member;
 mod port;
 mod refusal;
+mod unsigned;
 
 pub use config::*;
 pub use event::*;
@@ -18,3 +19,4 @@ pub use member::*;
 pub use port::*;
 pub(crate) use refusal::Cause;
 pub use refusal::{Fatal, ForgetError, PublishError, Refusal};
+pub use unsigned::Unsigned;

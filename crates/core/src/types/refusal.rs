@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use super::unsigned::Unsigned;
 use crate::id::NodeId;
 use crate::keyring::{KeyFingerprint, Keyring};
 
@@ -101,6 +102,17 @@ pub enum Refusal {
         /// Number of members that have answered that this node was not forgotten.
         denied: usize,
     },
+    /// Only a manager may say this, and the proof of the managers' key is missing.
+    #[error(
+        "{from} {}, without proof of the managers' key: if \"dui keys\" shows that every member has the right --managers-key-file, an intruder may hold the cluster key",
+        what.deed()
+    )]
+    Unsigned {
+        /// What was refused.
+        what: Unsigned,
+        /// The address of the other node.
+        from: SocketAddr,
+    },
 }
 
 impl Refusal {
@@ -124,15 +136,16 @@ impl Refusal {
             | Self::OtherVersion { from, .. }
             | Self::OtherProtocol { from, .. }
             | Self::ClockAhead { from, .. }
+            | Self::Unsigned { from, .. }
             | Self::NotForgotten { from, .. } => Some(*from),
             Self::TimestampAhead { .. } => None,
         }
     }
 
-    /// Whether the refused sender is a dui node. Returns `false` for a program that uses another
-    /// protocol, even if a node runs on the same host.
+    /// Whether the refusal can explain why two nodes do not meet. It cannot if the sender uses
+    /// another protocol, or if only one statement of the sender was refused.
     pub(crate) fn is_of_node(&self) -> bool {
-        !matches!(self, Self::OtherProtocol { .. })
+        !matches!(self, Self::OtherProtocol { .. } | Self::Unsigned { .. })
     }
 
     /// The cause, without the address.
@@ -146,6 +159,7 @@ impl Refusal {
             Self::ClockAhead { id, .. } => Cause::Clock(*id),
             Self::TimestampAhead { origin, .. } => Cause::Timestamp(*origin),
             Self::NotForgotten { .. } => Cause::NotForgotten,
+            Self::Unsigned { what, .. } => Cause::Unsigned(*what),
         }
     }
 }
@@ -176,6 +190,7 @@ pub(crate) enum Cause<'a> {
     Clock(NodeId),
     Timestamp(NodeId),
     NotForgotten,
+    Unsigned(Unsigned),
 }
 
 /// Why a node must stop.

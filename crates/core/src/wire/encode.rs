@@ -424,7 +424,7 @@ fn role(role: Role) -> u32 {
 }
 
 /// Encodes an address: 4 or 16 bytes for the IP address, and then 2 bytes for the port, big-endian.
-fn address(address: SocketAddr) -> Vec<u8> {
+pub(super) fn address(address: SocketAddr) -> Vec<u8> {
     let mut bytes = match address.ip() {
         IpAddr::V4(ip) => ip.octets().to_vec(),
         IpAddr::V6(ip) => ip.octets().to_vec(),

@@ -15,6 +15,7 @@ mod parse;
 mod path;
 mod proto;
 pub mod section;
+mod signed;
 
 pub use encode::{
     NAME_BYTES, RUMOR_BYTES, encode_entry, encode_leader_news, entry_len, event_len, range_len,
@@ -25,3 +26,5 @@ pub use packet::{Packet, digest};
 pub(crate) use parse::valid_event_name;
 pub use parse::{DecodeError, decode_entry, decode_leader_news};
 pub(crate) use path::{FIXED_BYTES, Path, Room};
+pub(crate) use signed::PROOF_BYTES;
+pub use signed::{Proof, Signed};

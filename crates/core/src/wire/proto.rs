@@ -103,6 +103,13 @@ pub(super) struct Packet {
     pub(super) padding: Vec<u8>,
 }
 
+/// One more field of [`Packet`]. Only a node with a managers' key decodes it.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Proofs {
+    #[prost(bytes = "vec", repeated, tag = "56")]
+    pub(super) proofs: Vec<Vec<u8>>,
+}
+
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Examine {
     #[prost(fixed64, tag = "1")]

@@ -6,3 +6,4 @@ mod leading;
 mod messages;
 mod properties;
 mod sharing;
+mod signed;

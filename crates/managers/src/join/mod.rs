@@ -116,6 +116,11 @@ impl Observed {
     pub(crate) fn member(&self, id: NodeId) -> Option<&Member> {
         self.members.iter().find(|member| member.id == id)
     }
+
+    /// The same, but only with the role of a manager. Anybody can announce a worker with any id.
+    fn manager(&self, id: NodeId) -> Option<&Member> {
+        self.member(id).filter(|it| it.role == Role::Manager)
+    }
 }
 
 /// Whether this member is a manager that is alive.
@@ -284,7 +289,7 @@ impl Join {
 
     fn is_gone(&self, id: NodeId, ephemeral: bool, observed: &Observed) -> bool {
         let removed = observed.forgotten.contains(&id) || self.superseded.contains(&id);
-        let failed = observed.member(id).map(|member| member.state) == Some(MemberState::Failed);
+        let failed = observed.manager(id).map(|member| member.state) == Some(MemberState::Failed);
         removed || (ephemeral && (self.has_ended(id, observed) || (failed && self.setup.loopback)))
     }
 
@@ -294,7 +299,7 @@ impl Join {
         if observed.forgotten.contains(&id) || self.superseded.contains(&id) {
             return true;
         }
-        let Some(member) = observed.member(id) else {
+        let Some(member) = observed.manager(id) else {
             let settled = self.setup.loopback && observed.now >= SETTLED;
             return !self.unseen.contains(&id) && (self.departed.contains(&id) || settled);
         };

@@ -503,3 +503,13 @@ fn a_silent_voter_that_comes_back_and_then_exits_has_ended() {
         assert!(join.has_ended(ANN, &observed), "{exit:?}, no longer listed");
     }
 }
+
+#[test]
+fn a_worker_that_leaves_under_the_id_of_a_voter_ends_no_cluster() {
+    let (mut join, mut observed) = cy();
+    join.setup.loopback = false;
+    observed.members.push(member(ANN, MemberState::Left));
+    assert!(join.is_over(&news(7, &[ANN], true), &observed));
+    observed.members[1].role = Role::Worker;
+    assert!(!join.is_over(&news(7, &[ANN], true), &observed));
+}

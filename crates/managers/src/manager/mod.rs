@@ -261,6 +261,11 @@ impl Manager {
         }
         self.now = now;
         match event {
+            // Anybody can announce a worker under the id of a voter, and then its end.
+            Event::MemberLeft(member)
+            | Event::MemberFailed(member)
+            | Event::MemberForgotten { member, .. }
+                if member.role == Role::Worker => {}
             Event::MemberLeft(member) => {
                 self.join.handle_left(member.id);
                 self.handle_gone(member);
