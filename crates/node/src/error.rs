@@ -7,6 +7,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use dui_core::ManagersKeyError;
 use dui_disk::{FILES_REMEDY, is_out_of_files};
 
 use crate::host::holder::Holder;
@@ -151,6 +152,9 @@ pub enum StartError {
     /// The data directory cannot be used.
     #[error(transparent)]
     Storage(#[from] StorageError),
+    /// The managers' keys do not fit this node.
+    #[error(transparent)]
+    ManagersKey(#[from] ManagersKeyError),
 }
 
 impl StartError {

@@ -280,6 +280,8 @@ impl Handle {
     ///
     /// # Errors
     /// [`HandleError::Forget`], [`HandleError::NotKept`], [`HandleError::Stopped`].
+    /// [`HandleError::NoManagersKey`] if this node [demands the proof](Self::demands_proof), and
+    /// cannot sign.
     pub async fn forget(&self, id: NodeId, force: bool) -> Result<Option<Member>, HandleError> {
         let (reply, forgotten) = oneshot::channel();
         self.core

@@ -73,6 +73,7 @@ pub use location::Location;
 pub use managers::{GroupInfo, LeaderState, LeaderStatus, NotDone, Recovered, Views};
 pub use node::Node;
 pub use options::{Host, Options, PeerPlace, PlaceError, Port, Provider};
+pub use own::managers_keys::MemberManagersKeys;
 pub use own::tags::{TAGS_MAX, TagError, Tags, check_tags};
 pub use query::{Answer, NoAnswer, QUERY_BYTES_MAX, QUERY_TIME_MAX, Queries, Query};
 pub use resolve::addresses_of;

@@ -5,7 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use dui_core::{
-    Config, Entry, Fatal, Incarnation, Member, NodeId, Now, Peer, Role, RunId, SharedConfig,
+    Config, Entry, Fatal, Incarnation, ManagersKeys, Member, NodeId, Peer, Role, RunId,
+    SharedConfig, Tuning,
 };
 use dui_managers::manager::Setup;
 use dui_managers::voters::Rules as Voting;
@@ -36,9 +37,9 @@ use crate::managers::serving::seek_heirs;
 use crate::managers::{ManagersState, RaftService, Runner};
 use crate::options::{CLOCK_AHEAD_MAX_MIN, Options};
 use crate::own::tags::check_tags;
-use crate::own::{own_keys, own_tags};
+use crate::own::{managers_keys, own_keys, own_tags};
 use crate::query::{Desk, QueryService};
-use crate::rpc::{RpcClient, RpcServer};
+use crate::rpc::{Prover, RpcClient, RpcServer};
 use crate::storage::{Reckoning, State, StorageError, Store, Writer, off_thread};
 use crate::streams::{Security, Streams};
 use crate::{clock, entries, service};
@@ -67,11 +68,20 @@ impl Node {
     /// [`StartError`]. After an error, no part of the node is running. Every error message suggests
     /// a remedy.
     pub async fn start(options: Options) -> Result<Node, StartError> {
+        Self::start_with(options, ManagersKeys::default()).await
+    }
+
+    /// The same as [`Node::start`], in a cluster with a managers' key. A manager needs the private
+    /// half in `keys`, and a worker only the public half.
+    ///
+    /// # Errors
+    /// [`StartError`].
+    pub async fn start_with(options: Options, keys: ManagersKeys) -> Result<Node, StartError> {
         if tokio::runtime::Handle::try_current().is_err() {
             return Err(StartError::NoRuntime);
         }
         let location = options.locate().await?;
-        Self::start_at(location, options).await
+        Self::start_at_with(location, options, keys).await
     }
 
     /// The same as [`Node::start`], with the addresses that [`Options::locate`] has
@@ -80,13 +90,27 @@ impl Node {
     /// # Errors
     /// [`StartError`].
     pub async fn start_at(location: Location, options: Options) -> Result<Node, StartError> {
+        Self::start_at_with(location, options, ManagersKeys::default()).await
+    }
+
+    /// The same as [`Node::start_with`], with the addresses that [`Options::locate`] has returned.
+    ///
+    /// # Errors
+    /// [`StartError`].
+    pub async fn start_at_with(
+        location: Location,
+        options: Options,
+        keys: ManagersKeys,
+    ) -> Result<Node, StartError> {
+        keys.fit(options.role, &options.keys)?;
+        managers_keys::warn_if_mute(options.role, &keys);
         check_tags(&options.tags).map_err(StartError::Tags)?;
         if options.clock_ahead_max < CLOCK_AHEAD_MAX_MIN {
             return Err(StartError::ClockAheadMax(options.clock_ahead_max));
         }
         let (tags, keyed) = (options.tags.clone(), options.keys.primary().is_some());
         let needs = Needs::of(&options);
-        let node = Self::launch(location, options, Peer::new, true).await?;
+        let node = Self::launch(location, options, keys, true).await?;
         if let Some(needs) = needs {
             tokio::spawn(needs.check());
         }
@@ -94,6 +118,7 @@ impl Node {
         if node.member.role == Role::Manager {
             tokio::spawn(seek_heirs(node.handle(), node.member.id));
         }
+        tokio::spawn(managers_keys::tell(node.handle()));
         if keyed {
             tokio::spawn(own_keys::keep(node.handle()));
         }
@@ -104,13 +129,13 @@ impl Node {
     /// [`Peer::examiner`].
     pub(crate) async fn examiner(options: Options) -> Result<Node, StartError> {
         let location = options.locate().await?;
-        Self::launch(location, options, Peer::examiner, false).await
+        Self::launch(location, options, ManagersKeys::default(), false).await
     }
 
     async fn launch(
         location: Location,
         options: Options,
-        peer: fn(Config, Now, [u8; 32]) -> Peer,
+        keys: ManagersKeys,
         takes_part: bool,
     ) -> Result<Node, StartError> {
         if tokio::runtime::Handle::try_current().is_err() {
@@ -150,6 +175,7 @@ impl Node {
         let monitor = Monitor::new(had_log, expects, progress.unwrap_or_default());
         let kit = Kit::of(&options);
         let security = Arc::new(Security::new(options.cluster.clone(), options.keys.clone()));
+        security.managers.send_replace(keys.clone());
         let setup = Setup {
             me: id,
             cluster: options.cluster.clone(),
@@ -187,7 +213,10 @@ impl Node {
         };
         let alarm = Alarm::new().map_err(|source| StartError::Timer { source })?;
         let seed = clock::entropy().map_err(StartError::Entropy)?;
-        let mut peer = Box::new(peer(config, clock::now(), seed));
+        let mut peer = Box::new(match takes_part {
+            true => Peer::with_managers_keys(config, keys, &Tuning::default(), clock::now(), seed),
+            false => Peer::examiner(config, clock::now(), seed),
+        });
         peer.load(clock::now(), kept);
 
         let interface = location.interface();
@@ -198,12 +227,18 @@ impl Node {
         let links = links.iter().filter(|line| line.error.is_none());
         peer.set_links(&links.map(|line| line.name).collect::<Vec<_>>());
         let budget = Budget::new(usize::try_from(options.request_bytes_max).unwrap_or(usize::MAX));
-        let rpc_server = Arc::new(RpcServer::new(setup.cluster.clone(), id, budget.clone()));
+        let (core, requests) = CoreHandle::new();
+        let prover = Prover {
+            me: id,
+            security: security.clone(),
+            core: core.clone(),
+        };
+        let rpc_server = RpcServer::new(setup.cluster.clone(), prover.clone(), budget.clone());
+        let rpc_server = Arc::new(rpc_server);
         let tunnels = rpc_server.tunnels();
         let (streams, stream_events) =
             Streams::new(location.bind(), security.clone(), rpc_server.clone());
         let history = Arc::new(History::default());
-        let (core, requests) = CoreHandle::new();
         let (stop, stopping) = oneshot::channel();
         let member = peer.this().member;
         let shell = Shell::new(
@@ -237,8 +272,7 @@ impl Node {
         let mut runner = None;
         let rpc = takes_part.then(|| {
             let cluster = setup.cluster.clone();
-            let (core, budget) = (core.clone(), budget.clone());
-            RpcClient::new(cluster, id, core, budget, bound.clone(), security.clone())
+            RpcClient::new(cluster, prover.clone(), budget.clone(), bound.clone())
         });
         let desk = Arc::new(Desk::default());
         if let Some(rpc) = rpc.clone() {
@@ -267,7 +301,10 @@ impl Node {
         if takes_part {
             let rest = QueryService {
                 desk: handle.desk.clone(),
-                rest: RaftService(handle.managers.clone()),
+                rest: RaftService {
+                    managers: handle.managers.clone(),
+                    prover,
+                },
             };
             let node = handle.clone();
             rpc_server.open(Arc::new(HealthService { node, rest }));

@@ -8,7 +8,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use dui_core::{
-    ForgetError, KeyError, Member, NodeId, NotParted, Now, Peer, PublishError, SharedChoice,
+    ForgetError, KeyError, ManagersKeyError, Member, NodeId, NotParted, Now, Peer, PublishError,
+    SharedChoice,
 };
 use tokio::sync::{mpsc, oneshot};
 
@@ -58,6 +59,12 @@ pub enum HandleError {
     /// See [`KeyError`].
     #[error(transparent)]
     Keys(#[from] KeyError),
+    /// See [`ManagersKeyError`].
+    #[error(transparent)]
+    ManagersKey(#[from] ManagersKeyError),
+    /// The other nodes accept this change only with a manager's signature. Nothing was changed.
+    #[error("only a node with the private half of the managers' key can do this: ask a manager")]
+    NoManagersKey,
 }
 
 /// A closure that the driver runs on the core. It returns the answer for the calling task.

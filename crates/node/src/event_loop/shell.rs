@@ -197,6 +197,10 @@ impl Shell {
     /// Removes a member permanently. The removal is written to disk first. If that fails, nothing
     /// is changed, and the removal is not sent to other nodes.
     async fn forget(&mut self, id: NodeId, force: bool) -> Result<Option<Member>, HandleError> {
+        let keys = self.peer.managers_keys();
+        if keys.demands_proof() && keys.signer().is_none() {
+            return Err(HandleError::NoManagersKey);
+        }
         let record = self.peer.may_forget(id, force)?;
         if let Some(dir) = &mut self.data_dir
             && let Err(reason) = dir.state.write(record).await

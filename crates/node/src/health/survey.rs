@@ -21,7 +21,7 @@ use crate::clock;
 use crate::event_loop::core_handle::HandleError;
 use crate::handle::Handle;
 use crate::managers::LeaderStatus;
-use crate::rpc::Service;
+use crate::rpc::{Caller, Service};
 
 /// The request: an empty protobuf message in field 41. An older node refuses it.
 const REQUEST: [u8; 3] = [0xca, 0x02, 0x00];
@@ -212,7 +212,7 @@ pub(crate) struct HealthService<S> {
 impl<S: Service> Service for HealthService<S> {
     fn answer(
         &self,
-        from: NodeId,
+        from: Caller,
         request: Bytes,
     ) -> Pin<Box<dyn Future<Output = Option<Vec<u8>>> + Send>> {
         if request[..] != REQUEST {

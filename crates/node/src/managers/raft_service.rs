@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dui_core::NodeId;
+use dui_core::{NodeId, Unsigned};
 use dui_managers::manager::Reply;
 use dui_managers::rpc::{Request, Response};
 use dui_raft::group::Group;
@@ -12,19 +12,30 @@ use dui_raft::rpc::Call;
 use tokio::sync::oneshot;
 
 use super::state::{ManagerRequest, ManagersState, Message};
-use crate::rpc::Service;
+use crate::rpc::{Caller, Prover, Service};
 
 /// Answers requests for the Raft library at once, so that heartbeats never wait. Passes all other
 /// requests to the manager's main task (`Runner`).
-pub(crate) struct RaftService(pub(crate) Arc<ManagersState>);
+pub(crate) struct RaftService {
+    pub(crate) managers: Arc<ManagersState>,
+    pub(crate) prover: Prover,
+}
 
 impl Service for RaftService {
     fn answer(
         &self,
-        from: NodeId,
+        caller: Caller,
         request: Bytes,
     ) -> Pin<Box<dyn Future<Output = Option<Vec<u8>>> + Send>> {
-        let managers = self.0.clone();
+        if !caller.may_manage && !is_for_workers(&request) {
+            let prover = self.prover.clone();
+            return Box::pin(async move {
+                prover.refuse(Unsigned::Call, caller.address).await;
+                let why = "only a node that proves the managers' key may ask this: ask a manager";
+                Some(Response::refused("not_a_manager", why).encode())
+            });
+        }
+        let (managers, from) = (self.managers.clone(), caller.id);
         Box::pin(async move {
             match Call::decode_shared(request.clone()) {
                 Ok(Some(call)) => match group_of(&managers, &call).await {
@@ -41,6 +52,15 @@ impl Service for RaftService {
             }
         })
     }
+}
+
+/// Whether any node may make this request. Raft's calls use other fields of the same message, and
+/// take precedence. So one of them could hide behind a harmless request.
+fn is_for_workers(bytes: &Bytes) -> bool {
+    matches!(
+        Request::decode(bytes),
+        Ok(Request::Views(..) | Request::News(_))
+    ) && matches!(Call::decode_shared(bytes.clone()), Ok(None))
 }
 
 /// Answers a request that is not for the Raft library.
@@ -78,4 +98,28 @@ async fn group_of(managers: &ManagersState, call: &Call) -> Option<Group> {
     let message = Message::Group(cluster, reply);
     managers.messages.send(message).await.ok()?;
     started.await.ok()?
+}
+
+#[cfg(test)]
+mod tests {
+    use dui_managers::ids::ClusterId;
+    use dui_managers::rpc::Operation;
+
+    use super::*;
+
+    #[test]
+    fn a_worker_may_ask_for_views_and_news_and_hide_nothing_behind_them() {
+        let cluster = ClusterId(7);
+        let may = |parts: &[&[u8]]| is_for_workers(&parts.concat().into());
+        let views = Request::Views(cluster, 0).encode();
+        assert!(may(&[&views]) && may(&[&Request::News(cluster).encode()]));
+        let demote = Request::Operate(cluster, Operation::Demote(NodeId(1)));
+        for other in [demote, Request::Status, Request::Backup(cluster)] {
+            assert!(!may(&[&other.encode()]), "{other:?}");
+        }
+        // A request for a vote in term 4, without a log.
+        let vote = [&[0x1a, 22, 0x0a, 20, 0x08, 4, 0x12, 16][..], &[2; 16]].concat();
+        assert!(Call::decode(&[&views[..], &vote].concat()).is_ok_and(|call| call.is_some()));
+        assert!(!may(&[&views, &vote]));
+    }
 }

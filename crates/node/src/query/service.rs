@@ -5,11 +5,10 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dui_core::NodeId;
 
 use super::desk::Desk;
 use super::wire::Question;
-use crate::rpc::Service;
+use crate::rpc::{Caller, Service};
 
 /// Passes queries to the programs that answer them, and all other requests to
 /// another service.
@@ -21,10 +20,10 @@ pub(crate) struct QueryService<S> {
 impl<S: Service> Service for QueryService<S> {
     fn answer(
         &self,
-        from: NodeId,
+        from: Caller,
         request: Bytes,
     ) -> Pin<Box<dyn Future<Output = Option<Vec<u8>>> + Send>> {
-        match Question::decode(from, &request) {
+        match Question::decode(from.id, &request) {
             Some(question) => {
                 let desk = self.desk.clone();
                 Box::pin(async move { Some(desk.ask(question).await.encode()) })

@@ -7,20 +7,20 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use dui_core::{ClusterName, EndOfStream, NodeId};
+use dui_core::managers_key::Side;
+use dui_core::{ClusterName, EndOfStream, NodeId, Unsigned};
 use dui_raft::group::{Lane, ResponseFuture, Transport, Unreached};
-use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::connection::{Connection, Ended, lock};
+use super::proof::{Prover, Shown};
 use super::silence::Standing;
-use super::{Kind, hello};
-use crate::event_loop::core_handle::CoreHandle;
+use super::{Hello, Kind};
 use crate::limits::budget::Budget;
-use crate::streams::{Sealing, Security, Tunnel, Unsecured, connect};
+use crate::streams::{Sealing, Tunnel, Unsecured, connect, hear, say};
 
 /// Sends requests to other nodes. Clones are cheap.
 #[derive(Clone, Debug)]
@@ -29,12 +29,10 @@ pub(crate) struct RpcClient(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     cluster: ClusterName,
-    me: NodeId,
-    core: CoreHandle,
+    prover: Prover,
     budget: Budget,
     /// The address of this node. It is the source address of outgoing connections.
     bound: watch::Receiver<SocketAddr>,
-    security: Arc<Security>,
     slots: Mutex<HashMap<(NodeId, Lane), Slot>>,
     made: AtomicU64,
     /// The node's runtime. Connections live there, because the runtime of a caller may end.
@@ -52,22 +50,25 @@ struct Open {
     ends: (SocketAddr, SocketAddr),
 }
 
+/// A stream whose hello was sent.
+struct Greeted {
+    socket: TcpStream,
+    sealing: Sealing,
+    shown: Shown,
+}
+
 impl RpcClient {
     pub(crate) fn new(
         cluster: ClusterName,
-        me: NodeId,
-        core: CoreHandle,
+        prover: Prover,
         budget: Budget,
         bound: watch::Receiver<SocketAddr>,
-        security: Arc<Security>,
     ) -> Self {
         Self(Arc::new(Shared {
             cluster,
-            me,
-            core,
+            prover,
             budget,
             bound,
-            security,
             slots: Mutex::default(),
             made: AtomicU64::default(),
             runtime: Handle::current(),
@@ -92,25 +93,26 @@ impl RpcClient {
     }
 
     /// Opens a tunnel to another node. If no program on that node accepts tunnels, that node closes
-    /// the tunnel.
+    /// the tunnel. Tunnels carry the tokens of clients, so under a demand they lead only to managers.
     pub(crate) async fn tunnel(&self, kind: Kind, to: NodeId) -> Result<Tunnel, Unreached> {
         let shared = self.0.clone();
-        let hello = hello(kind, &shared.cluster, shared.me, to);
         let ends = shared.ends(to).await?;
-        let (socket, sealing) = shared.open(to, ends).await?;
+        let Greeted {
+            socket,
+            sealing,
+            shown,
+        } = shared.greet(kind, to, ends, true).await?;
         let key = sealing.key();
-        let (mut tunnel, dropped) = Tunnel::new(to, socket, sealing);
+        let (tunnel, dropped) = Tunnel::new(to, shown.is_manager(), socket, sealing);
         tokio::spawn(async move {
+            let prover = &shared.prover;
             tokio::select! {
                 _ = dropped => {}
-                () = shared.security.removed(key) => {}
-                () = shared.core.stopped() => {}
+                () = prover.security.removed(key) => {}
+                () = prover.outdated(shown, true) => {}
+                () = prover.core.stopped() => {}
             }
         });
-        let closed = |error| Unreached(format!("{to} closed the connection: {error}"));
-        // Write the *hello* message with a single call, so that it is sent as one frame.
-        tunnel.write_all(&hello).await.map_err(closed)?;
-        tunnel.flush().await.map_err(closed)?;
         Ok(tunnel)
     }
 
@@ -118,7 +120,7 @@ impl RpcClient {
         let slot = lock(&self.0.slots).entry((to, lane)).or_default().clone();
         let mut again = true;
         loop {
-            let connection = self.connection(&slot, to).await?;
+            let connection = self.connection(&slot, to, lane).await?;
             match connection.ask(&call).await {
                 Ok(answer) => return Ok(answer),
                 // The connection was closed before the whole request was sent. This happens if the
@@ -130,7 +132,12 @@ impl RpcClient {
         }
     }
 
-    async fn connection(&self, slot: &Slot, to: NodeId) -> Result<Connection, Unreached> {
+    async fn connection(
+        &self,
+        slot: &Slot,
+        to: NodeId,
+        lane: Lane,
+    ) -> Result<Connection, Unreached> {
         let mut slot = slot.lock().await;
         if let Some(open) = &*slot {
             match open.connection.standing() {
@@ -149,7 +156,7 @@ impl RpcClient {
             return Ok(open.connection.clone());
         }
         *slot = None;
-        let connecting = self.0.runtime.spawn(self.0.clone().connect(to, ends));
+        let connecting = self.0.runtime.spawn(self.0.clone().connect(to, lane, ends));
         let connection = connecting
             .await
             .map_err(|stopped| Unreached(stopped.to_string()))??;
@@ -164,7 +171,7 @@ impl RpcClient {
 impl Shared {
     /// The addresses of this node and of the other node.
     async fn ends(&self, to: NodeId) -> Result<(SocketAddr, SocketAddr), Unreached> {
-        let known = self.core.ask(move |peer, _| peer.member(to)).await;
+        let known = self.prover.core.ask(move |peer, _| peer.member(to)).await;
         let member = known.map_err(|stopped| Unreached(stopped.to_string()))?;
         let member = member.ok_or_else(|| Unreached(format!("{to} is not a member")))?;
         Ok((*self.bound.borrow(), member.address))
@@ -173,14 +180,78 @@ impl Shared {
     async fn connect(
         self: Arc<Self>,
         to: NodeId,
+        lane: Lane,
         ends: (SocketAddr, SocketAddr),
     ) -> Result<Connection, Unreached> {
-        let (socket, sealing) = self.open(to, ends).await?;
-        let (key, security) = (sealing.key(), self.security.clone());
-        let key_removed = async move { security.removed(key).await };
-        let hello = hello(Kind::Rpc, &self.cluster, self.me, to);
-        let budget = self.budget.clone();
-        Ok(Connection::new(socket, sealing, hello, budget, key_removed))
+        // Queries go to any node. All other lanes lead to managers.
+        let to_manager = lane != Lane::Program;
+        let Greeted {
+            socket,
+            sealing,
+            shown,
+        } = self.greet(Kind::Rpc, to, ends, to_manager).await?;
+        let (key, prover) = (sealing.key(), self.prover.clone());
+        let key_removed = async move {
+            tokio::select! {
+                () = prover.security.removed(key) => {}
+                () = prover.outdated(shown, to_manager) => {}
+            }
+        };
+        Ok(Connection::new(
+            socket,
+            sealing,
+            self.budget.clone(),
+            key_removed,
+        ))
+    }
+
+    /// Opens a stream and sends the hello. Under a demand, a stream `to_manager` fails unless the
+    /// callee proves the managers' key.
+    async fn greet(
+        &self,
+        kind: Kind,
+        to: NodeId,
+        ends: (SocketAddr, SocketAddr),
+        to_manager: bool,
+    ) -> Result<Greeted, Unreached> {
+        let (prover, address) = (&self.prover, ends.1);
+        let failed = |what: &str| Unreached(format!("{to} at {address}: {what}"));
+        let needed = to_manager && prover.demands();
+        let wants_proof = needed || (to_manager && self.has_signed(to).await);
+        let (socket, mut sealing) = self.open(to, ends).await?;
+        let hello = Hello {
+            proof: prover.prove(&sealing, Side::Caller),
+            wants_proof,
+            ..Hello::new(&self.cluster, prover.me, to)
+        };
+        let said = say(&socket, &mut sealing, hello.frame(kind)).await;
+        said.map_err(|error| failed(&format!("it closed the connection: {error}")))?;
+        let mut proof = Vec::new();
+        if wants_proof {
+            let heard = hear(&socket, &mut sealing).await;
+            proof = heard.ok_or_else(|| failed("it did not answer the request for its proof"))?;
+        }
+        let refused = match prover.check(&sealing, Side::Callee, to, &proof) {
+            Some(shown) if shown.is_manager() || !needed => {
+                return Ok(Greeted {
+                    socket,
+                    sealing,
+                    shown,
+                });
+            }
+            Some(_) => Unsigned::Callee,
+            None => Unsigned::Signature,
+        };
+        prover.refuse(refused, address).await;
+        Err(failed(
+            "it has not proven the managers' key: see \"dui keys\"",
+        ))
+    }
+
+    async fn has_signed(&self, id: NodeId) -> bool {
+        let Prover { security, core, .. } = &self.prover;
+        let has_keys = !security.managers.borrow().is_empty();
+        has_keys && core.ask(move |peer, _| peer.is_proven_manager(id)).await == Ok(true)
     }
 
     /// Opens an encrypted stream.
@@ -196,7 +267,7 @@ impl Shared {
             };
             Unreached(format!("{to} at {address}: {what}"))
         })?;
-        let sealing = self.security.open(&mut socket, address).await;
+        let sealing = self.prover.security.open(&mut socket, address).await;
         let sealing = sealing.map_err(|why| match why {
             Unsecured::Refused(refusal, _) => Unreached(refusal.to_string()),
             Unsecured::Broken => Unreached(format!(

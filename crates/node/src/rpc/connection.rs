@@ -48,12 +48,11 @@ pub(super) struct Ended {
 }
 
 impl Connection {
-    /// Starts a connection on a new stream. `hello` is the first frame. When `key_removed`
+    /// Starts a connection on a stream whose hello was sent. When `key_removed`
     /// completes, the connection is closed, even if requests are pending.
     pub(super) fn new(
         socket: TcpStream,
         sealing: Sealing,
-        hello: Vec<u8>,
         budget: Budget,
         key_removed: impl Future<Output = ()> + Send + 'static,
     ) -> Self {
@@ -66,8 +65,6 @@ impl Connection {
             silence: Mutex::new(Silence::new(Instant::now())),
             broken_off: AtomicBool::default(),
         });
-        // This cannot fail: the queue is still empty, so it has space for the first frame.
-        let _ = frames.try_send(hello);
         let asking = shared.clone();
         tokio::spawn(async move {
             let carrying = carry(socket, sealing, queue, events);
@@ -202,15 +199,12 @@ mod tests {
             let address = listener.local_addr().unwrap();
             let socket = TcpStream::connect(address).await.unwrap();
             let budget = Budget::new(1 << 20);
-            let hello = b"hello".into();
-            let connection = Connection::new(socket, Sealing::Clear, hello, budget, pending());
+            let connection = Connection::new(socket, Sealing::Clear, budget, pending());
             let (frames, queue) = mpsc::channel(1);
             let (sender, events) = mpsc::channel(1);
             let (socket, _) = listener.accept().await.unwrap();
             tokio::spawn(carry(socket, Sealing::Clear, queue, sender));
-            let mut other = Self { frames, events };
-            assert_eq!(other.frame().await, b"hello");
-            (connection, other)
+            (connection, Self { frames, events })
         }
 
         async fn frame(&mut self) -> Vec<u8> {

@@ -9,7 +9,7 @@
 //! in bytes:
 //!
 //! ```text
-//!   hello     0 · kind 1 · cluster name, caller's id, id of the called node
+//!   hello     0 · kind 1 · cluster name, caller's id, id of the called node, proof
 //!   request   number 4 · last 1 · bytes     (several frames, if it is long)
 //!   response  number 4 · last 1 · bytes     (in any order)
 //! ```
@@ -21,6 +21,7 @@
 mod assembly;
 mod client;
 mod connection;
+mod proof;
 mod server;
 mod silence;
 mod tunnels;
@@ -31,7 +32,8 @@ use dui_core::{ClusterName, NodeId};
 use prost::Message;
 
 pub(crate) use client::RpcClient;
-pub(crate) use server::{RpcServer, Service, is_hello};
+pub(crate) use proof::Prover;
+pub(crate) use server::{Caller, RpcServer, Service, is_hello};
 pub(crate) use tunnels::Tunnels;
 
 /// The maximum size of a request or a response, in bytes.
@@ -76,22 +78,32 @@ struct Hello {
     from: Vec<u8>,
     #[prost(bytes = "vec", tag = "3")]
     to: Vec<u8>,
+    /// The caller's [`proof`]; empty if it has none.
+    #[prost(bytes = "vec", tag = "4")]
+    proof: Vec<u8>,
+    /// Whether the caller waits for the callee's proof.
+    #[prost(bool, tag = "5")]
+    wants_proof: bool,
 }
 
-fn hello(kind: Kind, cluster: &ClusterName, from: NodeId, to: NodeId) -> Vec<u8> {
-    let mut frame = vec![MARK, kind as u8];
-    let hello = Hello {
-        cluster: cluster.as_str().into(),
-        from: from.to_bytes().into(),
-        to: to.to_bytes().into(),
-    };
-    frame.extend(hello.encode_to_vec());
-    frame
+impl Hello {
+    fn new(cluster: &ClusterName, from: NodeId, to: NodeId) -> Self {
+        Self {
+            cluster: cluster.as_str().into(),
+            from: from.to_bytes().into(),
+            to: to.to_bytes().into(),
+            ..Self::default()
+        }
+    }
+
+    fn frame(&self, kind: Kind) -> Vec<u8> {
+        [&[MARK, kind as u8][..], &self.encode_to_vec()].concat()
+    }
 }
 
-/// Reads the kind and the caller from the first frame of a connection. Returns `None` if the frame
+/// Reads the first frame of a connection, with its kind and the caller. Returns `None` if the frame
 /// is for another cluster, or for a node other than `me`.
-fn caller(frame: &[u8], cluster: &ClusterName, me: NodeId) -> Option<(Kind, NodeId)> {
+fn caller(frame: &[u8], cluster: &ClusterName, me: NodeId) -> Option<(Kind, NodeId, Hello)> {
     let [MARK, kind, body @ ..] = frame else {
         return None;
     };
@@ -100,7 +112,7 @@ fn caller(frame: &[u8], cluster: &ClusterName, me: NodeId) -> Option<(Kind, Node
     let hello = Hello::decode(body).ok()?;
     let meant = hello.cluster == cluster.as_str() && NodeId::from_slice(&hello.to) == Some(me);
     let from = NodeId::from_slice(&hello.from).filter(|_| meant)?;
-    Some((kind, from))
+    Some((kind, from, hello))
 }
 
 /// Reads the message number of a frame.
@@ -133,13 +145,29 @@ mod tests {
     const BO: NodeId = NodeId(2);
 
     #[test]
+    fn a_proof_only_adds_fields_to_the_hello_of_older_releases() {
+        let plain = Hello::new(&"g".parse().unwrap(), ANN, BO);
+        let (ann, bo) = (ANN.to_bytes(), BO.to_bytes());
+        let older = [&[0, 1, 0x0a, 1, b'g', 0x12, 16][..], &ann, &[0x1a, 16], &bo].concat();
+        assert_eq!(plain.frame(Kind::Rpc), older);
+        let proven = Hello {
+            proof: vec![7; 68],
+            wants_proof: true,
+            ..plain
+        };
+        let added = [&older[..], &[0x22, 68], &[7; 68], &[0x28, 1]].concat();
+        assert_eq!(proven.frame(Kind::Rpc), added);
+    }
+
+    #[test]
     fn only_the_node_that_is_named_accepts_a_caller() {
         let green: ClusterName = "green".parse().unwrap();
         let blue: ClusterName = "blue".parse().unwrap();
         for kind in [Kind::Rpc, Kind::Tunnel, Kind::Link] {
-            let mut frame = hello(kind, &green, ANN, BO);
+            let hello = Hello::new(&green, ANN, BO);
+            let mut frame = hello.frame(kind);
             assert!(is_hello(&frame));
-            assert_eq!(caller(&frame, &green, BO), Some((kind, ANN)));
+            assert_eq!(caller(&frame, &green, BO), Some((kind, ANN, hello)));
             assert_eq!(caller(&frame, &green, ANN), None);
             assert_eq!(caller(&frame, &blue, BO), None);
             assert_eq!(caller(&frame[..9], &green, BO), None);

@@ -1,32 +1,44 @@
 //! Server: answers the requests of other nodes.
 
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use dui_core::{ClusterName, NodeId};
+use dui_core::managers_key::Side;
+use dui_core::{ClusterName, NodeId, Unsigned};
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{timeout, timeout_at};
 
 use super::assembly::Assembly;
+use super::proof::{Prover, Shown};
 use super::tunnels::Tunnels;
 use super::{Kind, MARK, OPEN_MAX, QUEUE_FRAMES_MAX, UNCOUNTED_BYTES, caller, parts};
 use crate::limits::budget::{Account, Budget};
 use crate::query::QUERY_TIME_MAX;
-use crate::streams::{Sealing, StreamEvent, Tunnel, carry};
+use crate::streams::{Sealing, StreamEvent, Tunnel, carry, say};
 
 /// The longest time that an answer waits for room in the node's memory budget. The value equals the
 /// longest query timeout, so an answer is never dropped while the querying node is still waiting.
 const BUDGET_WAIT_MAX: Duration = QUERY_TIME_MAX;
+
+/// The node that has sent a request.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Caller {
+    pub(crate) id: NodeId,
+    pub(crate) address: SocketAddr,
+    /// Whether it has proven the managers' key, or this node does not demand that.
+    pub(crate) may_manage: bool,
+}
 
 /// Answers requests. If the answer is `None`, no response is sent.
 pub(crate) trait Service: Send + Sync + 'static {
     /// Answers a request of the node `from`.
     fn answer(
         &self,
-        from: NodeId,
+        from: Caller,
         call: Bytes,
     ) -> Pin<Box<dyn Future<Output = Option<Vec<u8>>> + Send>>;
 }
@@ -34,7 +46,7 @@ pub(crate) trait Service: Send + Sync + 'static {
 /// Receives the requests of other nodes.
 pub(crate) struct RpcServer {
     cluster: ClusterName,
-    me: NodeId,
+    prover: Prover,
     /// The service that answers requests. If the service is not set yet, the server closes incoming
     /// RPC connections.
     service: OnceLock<Arc<dyn Service>>,
@@ -45,10 +57,10 @@ pub(crate) struct RpcServer {
 }
 
 impl RpcServer {
-    pub(crate) fn new(cluster: ClusterName, me: NodeId, budget: Budget) -> Self {
+    pub(crate) fn new(cluster: ClusterName, prover: Prover, budget: Budget) -> Self {
         Self {
             cluster,
-            me,
+            prover,
             service: OnceLock::new(),
             tunnels: Arc::default(),
             links: Arc::default(),
@@ -73,19 +85,48 @@ impl RpcServer {
     }
 
     /// Serves a connection until it ends. `hello` is its first frame.
-    pub(crate) async fn serve(&self, socket: TcpStream, sealing: Sealing, hello: &[u8]) {
-        match caller(hello, &self.cluster, self.me) {
-            Some((Kind::Rpc, from)) => self.answer(from, socket, sealing).await,
-            Some((Kind::Link, from)) => self.links.carry(Tunnel::new(from, socket, sealing)).await,
-            Some((Kind::Tunnel, from)) => {
-                let tunnel = Tunnel::new(from, socket, sealing);
-                self.tunnels.carry(tunnel).await;
+    pub(crate) async fn serve(
+        &self,
+        socket: TcpStream,
+        address: SocketAddr,
+        mut sealing: Sealing,
+        hello: &[u8],
+    ) {
+        let prover = &self.prover;
+        let Some((kind, from, hello)) = caller(hello, &self.cluster, prover.me) else {
+            return;
+        };
+        let Some(shown) = prover.check(&sealing, Side::Caller, from, &hello.proof) else {
+            return prover.refuse(Unsigned::Signature, address).await;
+        };
+        let serving = async {
+            if hello.wants_proof {
+                let proof = prover.prove(&sealing, Side::Callee);
+                if say(&socket, &mut sealing, proof).await.is_err() {
+                    return;
+                }
             }
-            None => {}
+            let queue = match kind {
+                Kind::Rpc => return self.answer((from, address, shown), socket, sealing).await,
+                Kind::Link => &self.links,
+                Kind::Tunnel => &self.tunnels,
+            };
+            let tunnel = Tunnel::new(from, shown.is_manager(), socket, sealing);
+            queue.carry(tunnel).await;
+        };
+        // Workers call too, so each call is judged, and not the connection.
+        tokio::select! {
+            () = serving => {}
+            () = prover.outdated(shown, false) => {}
         }
     }
 
-    async fn answer(&self, from: NodeId, socket: TcpStream, sealing: Sealing) {
+    async fn answer(
+        &self,
+        (id, address, shown): (NodeId, SocketAddr, Shown),
+        socket: TcpStream,
+        sealing: Sealing,
+    ) {
         let Some(service) = self.service.get() else {
             return;
         };
@@ -112,6 +153,11 @@ impl RpcServer {
                 let Ok(permit) = busy.clone().acquire_owned().await else {
                     break;
                 };
+                let from = Caller {
+                    id,
+                    address,
+                    may_manage: shown.is_manager() || !self.prover.demands(),
+                };
                 let (answering, frames) = (service.answer(from, request.bytes), frames.clone());
                 tokio::spawn(async move {
                     if let Some(answer) = answering.await {
@@ -131,7 +177,7 @@ impl RpcServer {
 impl std::fmt::Debug for RpcServer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("RpcServer")
-            .field("me", &self.me)
+            .field("me", &self.prover.me)
             .finish_non_exhaustive()
     }
 }

@@ -132,6 +132,34 @@ pub(super) async fn first_frame(
     read.unwrap_or(Err(EndOfStream::Broken.into()))
 }
 
+/// Sends one short frame, before a task takes the stream over.
+///
+/// # Errors
+/// If the stream has ended.
+pub(crate) async fn say(
+    socket: &TcpStream,
+    sealing: &mut Sealing,
+    frame: Vec<u8>,
+) -> io::Result<()> {
+    let sealed = sealing
+        .seal(frame)
+        .ok_or(io::ErrorKind::ConnectionAborted)?;
+    let mut outgoing = Outgoing::new(sealed);
+    loop {
+        socket.writable().await?;
+        match outgoing.step(|bytes| socket.try_write_vectored(bytes)) {
+            Ok(true) => return Ok(()),
+            Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
+            Ok(false) | Err(_) => {}
+        }
+    }
+}
+
+/// Receives the first frame that the other side [says](say). `None` if it does not arrive in time.
+pub(crate) async fn hear(socket: &TcpStream, sealing: &mut Sealing) -> Option<Vec<u8>> {
+    first_frame(socket, sealing).await.ok()
+}
+
 /// The same as [`run`], for a caller with its own channel. The channel is closed
 /// when the stream ends.
 pub(crate) async fn carry(

@@ -32,7 +32,7 @@ use crate::limits::admission::{Admission, Bounds};
 use crate::limits::descriptors::Descriptors;
 use crate::rpc::{RpcServer, is_hello};
 use connection::NoFrame;
-pub(crate) use connection::{carry, connect};
+pub(crate) use connection::{carry, connect, hear, say};
 pub(crate) use event::StreamEvent;
 use frame::FRAME_BYTES_MAX;
 use rate::Rates;
@@ -182,7 +182,7 @@ impl Streams {
             let key = sealing.key();
             let carrying = async {
                 if is_hello(&first) {
-                    rpc_server.serve(socket, sealing, &first).await;
+                    rpc_server.serve(socket, from, sealing, &first).await;
                     return Some(EndOfStream::Closed);
                 }
                 match events.send(StreamEvent::Frame(stream, first)).await {

@@ -26,7 +26,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use dui_core::seal::CARD_BYTES;
-use dui_core::{ClusterName, Key, KeyFingerprint, Keyring, Refusal, Stranger};
+use dui_core::{ClusterName, Key, KeyFingerprint, Keyring, ManagersKeys, Refusal, Stranger};
 use snow::{Builder, HandshakeState, TransportState};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -59,6 +59,8 @@ pub(crate) struct Security {
     cluster: ClusterName,
     /// The cluster keys. If there are none, frames are not encrypted.
     keys: watch::Sender<Keyring>,
+    /// The managers' keys, with which the two sides of a call prove their roles.
+    pub(crate) managers: watch::Sender<ManagersKeys>,
 }
 
 /// Why a stream could not be encrypted.
@@ -90,16 +92,21 @@ impl From<snow::Error> for Unsecured {
 pub(crate) enum Sealing {
     /// There is no key, so frames are not encrypted.
     Clear,
-    /// The fingerprint of the cluster key that was used in the handshake, and the encryption state.
-    /// The state is in a box to save memory, because many streams are idle.
-    Sealed(KeyFingerprint, Box<TransportState>),
+    /// The fingerprint of the cluster key that was used in the handshake, the encryption state, and
+    /// the handshake hash. The state is in a box to save memory, because many streams are idle.
+    Sealed(KeyFingerprint, Box<TransportState>, Box<[u8]>),
 }
 
 impl Security {
     /// Stores the cluster name and the cluster keys for the streams of a node.
     pub(crate) fn new(cluster: ClusterName, keys: Keyring) -> Self {
         let keys = watch::Sender::new(keys);
-        Self { cluster, keys }
+        let managers = watch::Sender::default();
+        Self {
+            cluster,
+            keys,
+            managers,
+        }
     }
 
     /// The current cluster keys.
@@ -264,8 +271,18 @@ impl Security {
 
 impl Sealing {
     fn of(key: &Key, noise: HandshakeState) -> Result<Self, snow::Error> {
+        let hash = noise.get_handshake_hash().into();
         let state = Box::new(noise.into_transport_mode()?);
-        Ok(Self::Sealed(key.fingerprint(), state))
+        Ok(Self::Sealed(key.fingerprint(), state, hash))
+    }
+
+    /// A value that both sides share, and no other stream has (Noise, section 11.2). `None` if the
+    /// stream is not encrypted.
+    pub(crate) fn handshake_hash(&self) -> Option<&[u8]> {
+        match self {
+            Self::Clear => None,
+            Self::Sealed(.., hash) => Some(hash),
+        }
     }
 
     /// The fingerprint of the cluster key that was used in the handshake; `None` if the stream is
@@ -273,7 +290,7 @@ impl Sealing {
     pub(crate) fn key(&self) -> Option<KeyFingerprint> {
         match self {
             Self::Clear => None,
-            Self::Sealed(key, _) => Some(*key),
+            Self::Sealed(key, ..) => Some(*key),
         }
     }
 
@@ -282,7 +299,7 @@ impl Sealing {
     pub(super) fn seal(&mut self, frame: Vec<u8>) -> Option<Vec<u8>> {
         match self {
             Self::Clear => Some(frame),
-            Self::Sealed(_, noise) => {
+            Self::Sealed(_, noise, _) => {
                 let mut sealed = vec![0; frame.len() + TAG_BYTES];
                 noise.write_message(&frame, &mut sealed).ok()?;
                 Some(sealed)
@@ -294,7 +311,7 @@ impl Sealing {
     pub(super) fn open(&mut self, bytes: Vec<u8>) -> Option<Vec<u8>> {
         match self {
             Self::Clear => Some(bytes),
-            Self::Sealed(_, noise) => {
+            Self::Sealed(_, noise, _) => {
                 let mut frame = vec![0; bytes.len()];
                 let length = noise.read_message(&bytes, &mut frame).ok()?;
                 frame.truncate(length);

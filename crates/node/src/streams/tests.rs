@@ -9,7 +9,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 use super::*;
+use crate::event_loop::core_handle::CoreHandle;
 use crate::limits::budget::Budget;
+use crate::rpc::Prover;
 
 const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 const OURS: StreamId = StreamId(2);
@@ -31,12 +33,13 @@ impl Side {
     fn secured(cluster: &str, keys: &[u8]) -> Self {
         let keys = keyring(keys);
         let cluster: ClusterName = cluster.parse().unwrap();
-        let rpc_server = Arc::new(RpcServer::new(
-            cluster.clone(),
-            NodeId(1),
-            Budget::new(1 << 20),
-        ));
-        let security = Arc::new(Security::new(cluster, keys));
+        let security = Arc::new(Security::new(cluster.clone(), keys));
+        let prover = Prover {
+            me: NodeId(1),
+            security: security.clone(),
+            core: CoreHandle::new().0,
+        };
+        let rpc_server = Arc::new(RpcServer::new(cluster, prover, Budget::new(1 << 20)));
         let listener = crate::host::ports::bind_tcp(
             HERE,
             crate::Port {

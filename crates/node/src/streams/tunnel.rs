@@ -18,10 +18,12 @@ use super::secure::Sealing;
 
 /// A stream of bytes to another node, encrypted like all streams between nodes. Both sides must
 /// flush what they write. The tunnel is closed when one side drops it, or when one of the nodes
-/// stops. It is also closed when its cluster key is removed.
+/// stops. It is also closed when its cluster key is removed, or the managers' key that the other
+/// side has proven.
 #[derive(Debug)]
 pub struct Tunnel {
     peer: NodeId,
+    peer_is_manager: bool,
     socket: TcpStream,
     sealing: Sealing,
     incoming: Incoming,
@@ -39,6 +41,7 @@ impl Tunnel {
     /// tunnel is dropped. Dropping that receiver closes the tunnel.
     pub(crate) fn new(
         peer: NodeId,
+        peer_is_manager: bool,
         socket: TcpStream,
         sealing: Sealing,
     ) -> (Self, oneshot::Receiver<()>) {
@@ -48,6 +51,7 @@ impl Tunnel {
         let (open, dropped) = oneshot::channel();
         let tunnel = Self {
             peer,
+            peer_is_manager,
             socket,
             sealing,
             incoming: Incoming::default(),
@@ -63,6 +67,12 @@ impl Tunnel {
     /// The other node.
     pub fn peer(&self) -> NodeId {
         self.peer
+    }
+
+    /// Whether the other node has proven the managers' key on this stream. It is `false` for every
+    /// node in a cluster without that key.
+    pub fn peer_is_manager(&self) -> bool {
+        self.peer_is_manager
     }
 
     /// Waits for the next frame. Returns `false` if the other side has closed the
@@ -137,6 +147,9 @@ impl AsyncWrite for Tunnel {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let tunnel = self.get_mut();
+        if tunnel.open.is_closed() {
+            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+        }
         ready!(tunnel.poll_send(context))?;
         let length = bytes.len().min(FRAME_BYTES_MAX);
         let sealed = tunnel.sealing.seal(bytes[..length].to_vec());

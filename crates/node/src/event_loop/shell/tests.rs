@@ -10,8 +10,9 @@ use std::time::Instant;
 use dui_core::{Acks, Config, EntryKey, Incarnation, Keyring, Role, RunId, SharedConfig, Write};
 
 use super::*;
+use crate::event_loop::core_handle::CoreHandle;
 use crate::limits::budget::Budget;
-use crate::rpc::RpcServer;
+use crate::rpc::{Prover, RpcServer};
 use crate::storage::{State, Store};
 use crate::streams::Security;
 
@@ -113,9 +114,14 @@ fn shell(peer: Peer, store: &Arc<Store>) -> Shell {
         entries: entries::Writer::start(kept, store.clone()).unwrap().0,
     };
     let udp = PeerSocket::new(UdpSocket::bind((HERE, 0)).unwrap(), HERE.into()).unwrap();
-    let server = RpcServer::new(this.cluster.clone(), state.id, Budget::new(1 << 20));
-    let security = Security::new(this.cluster, Keyring::default());
-    let (streams, _) = Streams::new(HERE.into(), security.into(), server.into());
+    let security = Arc::new(Security::new(this.cluster.clone(), Keyring::default()));
+    let prover = Prover {
+        me: state.id,
+        security: security.clone(),
+        core: CoreHandle::new().0,
+    };
+    let server = RpcServer::new(this.cluster, prover, Budget::new(1 << 20));
+    let (streams, _) = Streams::new(HERE.into(), security, server.into());
     Shell::new(
         peer.into(),
         udp.into(),
