@@ -10,6 +10,7 @@ mod context;
 mod entries;
 mod foreign;
 mod help;
+mod keys;
 mod locks;
 mod members;
 mod migrate;
@@ -41,6 +42,7 @@ pub(crate) use context::{ContextAdd, ContextArgs, ContextCommand};
 pub(crate) use entries::{
     DeleteArgs, Durability, ExportArgs, GetArgs, ImportArgs, ListArgs, PutArgs,
 };
+pub(crate) use keys::{KeysArgs, KeysCommand};
 pub(crate) use locks::{ElectArgs, HoldArgs, LockArgs, LocksArgs};
 pub(crate) use members::{Format, MembersArgs};
 pub(crate) use migrate::{EtcdArgs, MigrateArgs, MigrateCommand};
@@ -235,7 +237,7 @@ pub(crate) enum Command {
     /// here, this command examines the host itself. In that case, the command uses the settings
     /// that `dui run` would use, but does not join the cluster.
     Doctor(DoctorArgs),
-    /// Shows the cluster keys of the members, or makes a new one.
+    /// Shows the keys of the members, or makes a new one.
     ///
     /// The command shows only the fingerprints of keys. A node reads its key file again when the
     /// file changes. So you can change the key of a running cluster in three steps. First, add the
@@ -582,28 +584,6 @@ pub(crate) struct DoctorArgs {
     pub(crate) config: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) flags: Flags,
-}
-
-#[derive(Debug, Args)]
-#[command(args_conflicts_with_subcommands = true)]
-pub(crate) struct KeysArgs {
-    #[command(subcommand)]
-    pub(crate) command: Option<KeysCommand>,
-    #[command(flatten)]
-    pub(crate) ask: Ask,
-    /// Prints JSON, in the form of the HTTP API.
-    #[arg(long)]
-    pub(crate) json: bool,
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum KeysCommand {
-    /// Makes a new cluster key: 32 random bytes in base64.
-    Generate {
-        /// Writes the key to a new file. Only its owner can read the file.
-        #[arg(long, value_name = "FILE")]
-        out: Option<PathBuf>,
-    },
 }
 
 #[derive(Debug, Args)]

@@ -27,12 +27,12 @@ use crate::text_file;
 const KEY_BYTES: usize = 32;
 /// The maximum number of bytes that are read from a key file. A real key file is much smaller. The
 /// limit is needed because the user might pass the path of a large file by mistake.
-const FILE_BYTES_MAX: u64 = 64 * 1024;
+pub(crate) const FILE_BYTES_MAX: u64 = 64 * 1024;
 
 /// The result of reading a key file. `Ok` contains the keys, and a warning if another user owns the
 /// file or can read it. `Err` says what is wrong, and includes the path, the line number and the
 /// remedy. The error never contains any part of a key.
-pub(crate) type KeyFile = Result<(Keyring, Option<String>), String>;
+pub(crate) type KeyFile<Keys = Keyring> = Result<(Keys, Option<String>), String>;
 
 /// Protects the memory of this process. Call this before reading keys. After the call, other
 /// processes of the same user cannot read the memory, and there are no core dumps. The root user
@@ -63,9 +63,12 @@ pub(crate) fn read(path: &Path) -> KeyFile {
     Ok((keys, warning))
 }
 
-/// Reads a key file again, with [`read`]. Returns `None` if the file is a pipe or a terminal,
+/// Reads a key file again, with `read`. Returns `None` if the file is a pipe or a terminal,
 /// because such a file cannot be read a second time.
-pub(crate) fn read_again(path: &Path) -> Option<KeyFile> {
+pub(crate) fn read_again<Keys>(
+    path: &Path,
+    read: fn(&Path) -> KeyFile<Keys>,
+) -> Option<KeyFile<Keys>> {
     match std::fs::metadata(path) {
         Ok(found) if !found.file_type().is_file() => None,
         // If `metadata` failed, `read` reports the error.
@@ -75,7 +78,7 @@ pub(crate) fn read_again(path: &Path) -> Option<KeyFile> {
 
 /// Checks the permissions of the key file. Returns an error if other users can write
 /// the file. Returns a warning if they can read it, or if it belongs to another user.
-fn judge(path: &Path, found: &Metadata) -> Result<Option<String>, String> {
+pub(crate) fn judge(path: &Path, found: &Metadata) -> Result<Option<String>, String> {
     let place = path.display();
     let Some(mode) = permissions(found) else {
         return Ok(None);
@@ -109,15 +112,28 @@ fn judge(path: &Path, found: &Metadata) -> Result<Option<String>, String> {
 /// # Errors
 /// If the file exists or cannot be written.
 pub(crate) fn generate(out: Option<&Path>) -> Result<Option<Zeroizing<String>>, String> {
+    let mut line = Zeroizing::new(String::with_capacity(4 * KEY_BYTES));
+    STANDARD.encode_string(&random()?[..], &mut line);
+    line.push('\n');
+    deliver(line, out)
+}
+
+/// The bytes of a new key.
+pub(crate) fn random() -> Result<Zeroizing<[u8; KEY_BYTES]>, String> {
     let mut bytes = Zeroizing::new([0; KEY_BYTES]);
     getrandom::fill(&mut bytes[..]).map_err(|error| format!("no randomness: {error}"))?;
-    let mut line = Zeroizing::new(String::with_capacity(4 * KEY_BYTES));
-    STANDARD.encode_string(&bytes[..], &mut line);
-    line.push('\n');
+    Ok(bytes)
+}
+
+/// Writes `text` to the new file `out`. Without `out`, returns it.
+pub(crate) fn deliver(
+    text: Zeroizing<String>,
+    out: Option<&Path>,
+) -> Result<Option<Zeroizing<String>>, String> {
     let Some(path) = out else {
-        return Ok(Some(line));
+        return Ok(Some(text));
     };
-    create(path, &line)?;
+    create(path, &text)?;
     Ok(None)
 }
 
@@ -204,11 +220,11 @@ mod tests {
     #[test]
     fn a_pipe_is_not_read_again() {
         let (keep, path) = written(&generate(None).unwrap().unwrap(), 0o600);
-        assert_eq!(read_again(&path), Some(read(&path)));
+        assert_eq!(read_again(&path, read), Some(read(&path)));
         let pipe = keep.path().join("pipe");
         nix::unistd::mkfifo(&pipe, nix::sys::stat::Mode::S_IRWXU).unwrap();
-        assert_eq!(read_again(&pipe), None);
-        let missing = read_again(&keep.path().join("missing"));
+        assert_eq!(read_again(&pipe, read), None);
+        let missing = read_again(&keep.path().join("missing"), read);
         assert!(missing.is_some_and(|read| read.is_err()));
     }
 

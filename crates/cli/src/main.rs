@@ -32,6 +32,7 @@ mod keys;
 mod listeners;
 mod local;
 mod log;
+mod managers_key;
 mod migrate;
 mod pages;
 mod parent;
@@ -173,8 +174,19 @@ async fn while_read<T: Default>(
     }
 }
 
-fn generate(KeysCommand::Generate { out }: KeysCommand) -> Result<(), Failure> {
-    match keys::generate(out.as_deref()).map_err(Failure::failed)? {
+fn generate(command: KeysCommand) -> Result<(), Failure> {
+    let made = match command {
+        KeysCommand::Generate {
+            managers: false,
+            out,
+            ..
+        } => keys::generate(out.as_deref()),
+        KeysCommand::Generate { optional, out, .. } => {
+            managers_key::generate(optional, out.as_deref())
+        }
+        KeysCommand::Public { file, out } => managers_key::public(file.as_deref(), out.as_deref()),
+    };
+    match made.map_err(Failure::failed)? {
         Some(key) => Ok(screen::Screen::stdout().write(key.as_bytes())?),
         None => Ok(()),
     }

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use clap::CommandFactory;
 use dui_api::{Tls, Tokens};
-use dui_node::core::Keyring;
+use dui_node::core::{Keyring, ManagersKeys};
 use dui_node::kv::Limits;
 use dui_node::{
     Descriptors, FILES_REMEDY, Handle, HostIp, LeaveOutcome, Location, Node, Options, Port,
@@ -40,7 +40,7 @@ use crate::signals::{Children, Signals};
 use crate::tls_files::TlsFiles;
 use crate::token_file::TokenFile;
 use crate::version::version;
-use crate::{handler, keys, plan, rotation, stderr, supervisor};
+use crate::{handler, keys, managers_key, plan, rotation, stderr, supervisor};
 
 /// The shutdown waits for the node to leave the cluster. It waits at most `--leave-timeout` plus
 /// this margin. With the default settings, the whole shutdown should take at most 10 s, because
@@ -71,7 +71,18 @@ pub(crate) async fn run(args: RunArgs) -> Result<u8, Failure> {
     let node = Running::start(node, &settings, &signals);
     supervisor::ready(node.handle.clone());
     if let Some(path) = settings.key_file.value.clone() {
-        tokio::spawn(rotation::follow(node.handle.clone(), path, signals.clone()));
+        tokio::spawn(rotation::follow::<Keyring>(
+            node.handle.clone(),
+            path,
+            signals.clone(),
+        ));
+    }
+    if let Some(path) = settings.managers_key_file.value.clone() {
+        tokio::spawn(rotation::follow::<ManagersKeys>(
+            node.handle.clone(),
+            path,
+            signals.clone(),
+        ));
     }
     tokio::spawn(reload(args, log, signals.clone()));
     tokio::spawn(give_memory_back());
@@ -94,6 +105,14 @@ async fn open(args: &Arc<RunArgs>) -> Result<Option<(Opened, Settings, Log)>, Fa
     let loaded = settings(args).await?;
     let with_keys = move || keyring(&loaded).map(|keys| (loaded, keys));
     let (loaded, (keys, warning)) = read(with_keys).await?;
+    let path = loaded.settings.managers_key_file.value.clone();
+    let file = move || {
+        path.as_deref()
+            .map(managers_key::read)
+            .transpose()
+            .map_err(Failure::config)
+    };
+    let (managers_keys, managers_warning) = read(file).await?.unwrap_or_default();
     if args.start.print_config {
         let mut page = print(&loaded, &keys);
         page.push_str(&print_location(&locate(&loaded.settings, keys).await));
@@ -113,7 +132,7 @@ async fn open(args: &Arc<RunArgs>) -> Result<Option<(Opened, Settings, Log)>, Fa
             target: "dui", event = "file_limit_not_raised", %error, remedy = FILES_REMEDY,
         );
     }
-    if let Some(warning) = warning {
+    for warning in warning.into_iter().chain(managers_warning) {
         tracing::warn!(target: "dui", event = "key_file_open", reason = warning);
     }
     for (variable, remedy) in loaded.unknown {
@@ -123,7 +142,7 @@ async fn open(args: &Arc<RunArgs>) -> Result<Option<(Opened, Settings, Log)>, Fa
         tracing::warn!(target: "dui", event = "tilde_is_a_directory", reason);
     }
     tell_open(&settings, &keys);
-    match Opened::open(&settings, keys).await {
+    match Opened::open(&settings, keys, managers_keys).await {
         Ok(opened) => {
             name_node(opened.node.member().name.as_str());
             Ok(Some((opened, settings, log)))
@@ -219,7 +238,11 @@ struct Opened {
 impl Opened {
     /// Opens all ports and starts the node. It is safe to cancel this function, because the node
     /// contacts no other node until the function has returned.
-    async fn open(settings: &Settings, keys: Keyring) -> Result<Self, String> {
+    async fn open(
+        settings: &Settings,
+        keys: Keyring,
+        managers_keys: ManagersKeys,
+    ) -> Result<Self, String> {
         let text = |error: &dyn std::fmt::Display| error.to_string();
         if let Some(reason) = settings.handler.value.as_ref().and(handler::refusal()) {
             return Err(reason.into());
@@ -244,7 +267,7 @@ impl Opened {
         let etcd = etcd.transpose()?;
         let probes = listen("health", bind, plan::port(&settings.health_port))?;
         let (discovery, peer_port) = (describe(&options), options.peer_port);
-        let node = Node::start_at(location, options).await;
+        let node = Node::start_at_with(location, options, managers_keys).await;
         let node = node.map_err(|error| text(&error))?;
         tell_move("peer", peer_port, node.peer_address());
         Ok(Self {

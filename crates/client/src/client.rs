@@ -242,6 +242,11 @@ impl Client {
         self.get("/v1/keys").await
     }
 
+    /// The same as [`Client::keys`], with the managers' keys.
+    pub async fn all_keys(&self) -> Result<crate::keys::AllKeys, Error> {
+        self.get("/v1/keys").await
+    }
+
     /// Finds out why nodes do not find each other. The node examines the peers that
     /// it knows, and the addresses in `join` (`HOST[:PORT]`). This takes some
     /// seconds.

@@ -78,7 +78,9 @@ pub use error::Error;
 pub use follow::Follow;
 pub use gateway::Messages;
 pub use health::{Health, HealthCondition, HealthReport, StoreUse};
-pub use keys::{KeyList, KeyUse, MemberKeys};
+pub use keys::{
+    AllKeys, KeyList, KeyUse, ManagersKeyList, ManagersKeyUse, MemberKeys, MemberManagersKeys,
+};
 pub use lane::{Lane, Prepared};
 pub use leader::{Leader, LeaderState};
 pub use lease::{Lease, LeaseList};

@@ -2,32 +2,36 @@
 //! safe.
 
 use axum::extract::State;
-use dui_client::{KeyList, KeyUse, MemberKeys};
+use dui_client::{AllKeys, KeyUse, MemberKeys};
 use dui_node::core::{self, rotation};
 
 use crate::app::App;
-use crate::control::convert;
+use crate::control::{convert, managers_keys};
 use crate::exchange::answer::Json;
 use crate::exchange::ask::ask;
 use crate::exchange::openapi::Always;
 use crate::exchange::refusal::Refusal;
 
-/// The fingerprints of the cluster keys of all members.
+/// The fingerprints of the cluster keys and the managers' keys of all members.
 ///
 /// The response also shows which steps of a key rotation are safe now. The keys themselves
 /// are never sent.
 #[utoipa::path(
     get, path = "/v1/keys", operation_id = "listClusterKeys", tag = "members",
-    responses((status = 200, body = KeyList, description = "The fingerprints, and which steps of a key rotation are safe"), Always)
+    responses((status = 200, body = AllKeys, description = "The fingerprints, and which steps of a key rotation are safe"), Always)
 )]
-pub(crate) async fn keys(State(app): State<App>) -> Result<Json<KeyList>, Refusal> {
+pub(crate) async fn keys(State(app): State<App>) -> Result<Json<AllKeys>, Refusal> {
     let members = ask(app.handle().members()).await?;
     let ids: Vec<core::NodeId> = members.iter().map(|member| member.id).collect();
     let keys = ask(app.handle().member_keys(&ids)).await?;
-    Ok(Json(list(&members, keys)))
+    let managers = managers_keys::survey(app.handle(), &members).await?;
+    Ok(Json(AllKeys {
+        managers,
+        ..list(&members, keys)
+    }))
 }
 
-fn list(members: &[core::Member], keys: Vec<rotation::MemberKeys>) -> KeyList {
+fn list(members: &[core::Member], keys: Vec<rotation::MemberKeys>) -> AllKeys {
     let both = || members.iter().zip(&keys);
     let live = both().filter(|(member, _)| {
         matches!(
@@ -36,7 +40,8 @@ fn list(members: &[core::Member], keys: Vec<rotation::MemberKeys>) -> KeyList {
         )
     });
     let live: Vec<_> = live.map(|(_, keys)| keys.clone()).collect();
-    KeyList {
+    AllKeys {
+        managers: None,
         members: both()
             .map(|(member, keys)| of_member(member, keys))
             .collect(),

@@ -8,6 +8,7 @@ pub(crate) mod health;
 pub(crate) mod keys;
 pub(crate) mod leader;
 pub(crate) mod managers;
+mod managers_keys;
 pub(crate) mod members;
 pub(crate) mod recover;
 pub(crate) mod resolve;

@@ -81,6 +81,7 @@ impl From<HandleError> for Refusal {
             HandleError::Forget(ForgetError::Full { .. }) => Code::ForgottenFull,
             HandleError::NotKept { .. } | HandleError::NotDurable { .. } => Code::StorageFailed,
             HandleError::NotParted(_) => Code::NotParted,
+            HandleError::NoManagersKey => Code::NotAManager,
             // The error type is defined in another crate, which may add new variants.
             _ => Code::Internal,
         };

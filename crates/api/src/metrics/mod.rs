@@ -8,7 +8,9 @@ mod etcd;
 mod page;
 mod process;
 
-use dui_node::core::{Counters, Histogram, MemberState, SelfInfo, SharedInfo, StateCounts};
+use dui_node::core::{
+    Counters, Histogram, MemberState, SelfInfo, SharedInfo, StateCounts, Unsigned,
+};
 use dui_node::health::{CONDITIONS, Health};
 use dui_node::{Budget, GroupInfo, LeaderState, LeaderStatus};
 
@@ -49,6 +51,8 @@ pub(crate) struct Scraped {
     pub(crate) requests: Vec<(&'static str, u64)>,
     pub(crate) request_times: [(&'static str, Histogram); 2],
     pub(crate) calls: u64,
+    pub(crate) demands_proof: bool,
+    pub(crate) proofs_refused: Vec<(Unsigned, u64)>,
     pub(crate) follower_reads: u64,
     pub(crate) budget: Budget,
     pub(crate) process: Option<Process>,
@@ -100,6 +104,7 @@ pub(crate) fn text(scraped: &Scraped) -> String {
     for (reason, _, count) in counters.dropped.list() {
         page.sample(name, &[("reason", reason)], count);
     }
+    page.proofs(scraped);
     page.deprecated_drops(counters);
     let name = "dui_round_trip_seconds";
     let help = "Round-trip time of probes whose first ping was answered.";
@@ -221,6 +226,22 @@ impl Page {
         ];
         for (name, help, count) in held {
             self.one(&format!("dui_shared_{name}"), "gauge", help, count);
+        }
+    }
+
+    fn proofs(&mut self, scraped: &Scraped) {
+        let help = "1 while this node demands the proof of the managers' key.";
+        self.one(
+            "dui_proof_demanded",
+            "gauge",
+            help,
+            u8::from(scraped.demands_proof),
+        );
+        let name = "dui_proofs_refused_total";
+        let help = "What this node has refused for lack of the proof of the managers' key.";
+        self.family(name, "counter", help);
+        for (what, count) in &scraped.proofs_refused {
+            self.sample(name, &[("reason", what.as_str())], count);
         }
     }
 

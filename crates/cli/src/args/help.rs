@@ -130,7 +130,15 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("query", &["dui query load", "dui query load --tag rack=a1"]),
     ("doctor", &["dui doctor"]),
     ("bench", &["dui bench", "dui bench --rate 1000 --mix put=1"]),
-    ("keys", &["dui keys", "dui keys generate --out cluster.key"]),
+    (
+        "keys",
+        &[
+            "dui keys",
+            "dui keys generate --out cluster.key",
+            "dui keys generate --managers --out managers.key",
+            "dui keys public managers.key --out managers.pub",
+        ],
+    ),
     ("forget", &["dui forget ann"]),
     (
         "recover",

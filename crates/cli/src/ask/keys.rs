@@ -8,20 +8,26 @@
 use dui_client::{KeyList, KeyUse, MemberKeys, MemberState};
 
 use super::client::client;
+use super::managers_keys::{self, names};
 use crate::args::Ask;
 use crate::failure::Failure;
 use crate::screen::Screen;
 use crate::table::{Cell, Layout, Table};
 use crate::text::Text;
 
-/// The maximum number of member names that one sentence of advice lists.
-const NAMES_MAX: usize = 5;
-
-/// Shows the fingerprints of the cluster keys that each member has.
+/// Shows the fingerprints of the keys that each member has.
 pub(crate) async fn keys(ask: &Ask, json: bool) -> Result<(), Failure> {
-    let list = client(ask)?.keys().await?;
+    let all = client(ask)?.all_keys().await?;
     let screen = Screen::stdout();
-    screen.answer(json, &list, || page(&list, screen.layout()))
+    screen.answer(json, &all, || {
+        let (members, keys) = (all.members.clone(), all.keys.clone());
+        let mut text = page(&KeyList { members, keys }, screen.layout());
+        if let Some(list) = &all.managers {
+            text.push(Text::line(""));
+            text.push(managers_keys::page(list, screen.layout()));
+        }
+        text
+    })
 }
 
 fn page(list: &KeyList, layout: Layout) -> Text {
@@ -139,14 +145,6 @@ fn missed(list: &KeyList, member: &MemberKeys) -> Option<String> {
              before it comes back"
         )
     })
-}
-
-fn names(all: &[&str]) -> String {
-    let shown = &all[..all.len().min(NAMES_MAX)];
-    match all.len() - shown.len() {
-        0 => shown.join(", "),
-        more => format!("{} and {more} more", shown.join(", ")),
-    }
 }
 
 #[cfg(test)]

@@ -19,6 +19,7 @@ mod leader;
 mod lease;
 mod locks;
 mod managers;
+mod managers_keys;
 mod members;
 mod names;
 mod prefix;

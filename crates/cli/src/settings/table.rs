@@ -205,6 +205,10 @@ settings! {
         "File with the cluster keys, one base64 key per line. The node encrypts with the first \
          key, and can decrypt with every key. A running node reloads the file when the file \
          changes. Instead of using a file, you can put the key itself in DUI_KEY.";
+    "managers-key-file" managers_key_file: Option<PathBuf> = "", "FILE",
+        "File with the managers' key, without which every member can act as a manager. Managers \
+         get the file of `dui keys generate --managers`, and workers that of `dui keys public`. A \
+         running node reloads the file when the file changes.";
     "insecure" insecure: bool = "false", "",
         "Allows the node to bind an address other than loopback without a cluster key. Anybody on \
          that network can then read everything and join the cluster.";

@@ -24,6 +24,7 @@ mod health;
 mod impostor;
 mod leading;
 mod locking;
+mod managers_key;
 mod meeting;
 mod migrating;
 mod naming;
