@@ -10,7 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dui_core::{
-    EndOfStream, Keyring, Mono, NodeId, Now, Peer, Refusal, SharedConfig, Stranger, StreamId, Timer,
+    EndOfStream, Keyring, ManagersKeys, Mono, NodeId, Now, Peer, Refusal, Role, SharedConfig,
+    Stranger, StreamId, Timer,
 };
 
 use crate::clock::Clock;
@@ -54,6 +55,10 @@ pub struct Host {
     pub cluster: String,
     /// The cluster keys of the node.
     pub keys: Keyring,
+    /// The role of the next process.
+    pub role: Role,
+    /// The managers' keys of the next process.
+    pub managers_keys: ManagersKeys,
     /// The clocks of the host. They can be wrong.
     pub clock: Clock,
     /// The data that survives the process.

@@ -9,6 +9,7 @@
 mod crowd;
 mod forger;
 mod shelf;
+mod thief;
 
 use std::time::Duration;
 
@@ -228,4 +229,18 @@ fn newcomers_that_do_not_wait_for_answers_make_a_slow_machine_slower() {
     let (patient, impatient) = (packets(None), packets(Some(Bug::Impatient)));
     assert!(patient < 3.5, "{patient}");
     assert!(impatient > 3.5, "{impatient}");
+}
+
+#[test]
+fn a_thief_that_is_believed_without_a_true_signature_is_noticed() {
+    let harm = |bug| {
+        let mut town = Town::new(1);
+        town.world.bug = bug;
+        thief::found(&mut town, &thief::private(&[1]));
+        thief::lie(&mut town, 1);
+        thief::harm(&town)
+    };
+    assert_eq!(harm(None), None);
+    assert!(harm(Some(Bug::AnySignature)).is_some());
+    assert!(harm(Some(Bug::Hearsay)).is_some_and(|harm| harm.contains("MemberFailed")));
 }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use dui_core::wire::{MemberRecord, Packet};
-use dui_core::{Config, EndOfStream, Incarnation, Input, NodeId, Now, Peer, Role, RunId, StreamId};
+use dui_core::{Config, EndOfStream, Incarnation, Input, NodeId, Now, Peer, RunId, StreamId};
 
 use super::{Happening, World};
 use crate::host::{Arrival, Host, Pause, Place, Process};
@@ -60,7 +60,7 @@ impl World {
         let config = Config {
             cluster: host.cluster.parse().expect("a cluster name"),
             name: host.name.parse().expect("a node name"),
-            role: Role::Manager,
+            role: host.role,
             version: "0.1.0".into(),
             id: host.id,
             run,
@@ -78,7 +78,7 @@ impl World {
         let mut peer = if host.examiner {
             Peer::examiner(config, now, seed)
         } else {
-            Peer::tuned(config, &tuning, now, seed)
+            Peer::with_managers_keys(config, host.managers_keys.clone(), &tuning, now, seed)
         };
         peer.load(now, host.disk.entries.values().cloned().collect());
         host.process = Some(Process::new(peer));

@@ -322,6 +322,8 @@ impl World {
             outer: address,
             cluster: habitat.cluster,
             keys: habitat.keys,
+            role: dui_core::Role::Manager,
+            managers_keys: dui_core::ManagersKeys::default(),
             clock: crate::clock::Clock::default(),
             disk: crate::disk::Disk::default(),
             joins: Vec::new(),
