@@ -4,8 +4,10 @@ import asyncio
 import hashlib
 import os
 import threading
+from base64 import b64encode
 from contextlib import suppress
 
+import httpx
 import pytest
 from cluster import eventually
 
@@ -210,6 +212,27 @@ def test_a_token_opens_a_node_that_wants_one(start, connect, tmp_path):
     writer.put("k", "v")
     assert isinstance(next(writer.watch(shared="")).event, dui.Reset)
     assert code_of(writer.leave) == "role_too_low"
+
+
+def test_a_client_learns_its_rights(start_led, connect):
+    [ann], nobody = start_led("ann")
+    everything = [dui.KeyRange("", None, "")]
+    assert nobody.rights() == dui.Rights(None, "admin", everything, everything)
+
+    def auth(path, **request):
+        return httpx.post(f"http://{ann.client}/v3/auth/{path}", json=request).raise_for_status().json()
+
+    for name in "root", "app":
+        auth("user/add", name=name, password="secret")
+        auth("role/add", name=name)
+        auth("user/grant", user=name, role=name)
+    for kind, *span in ("READWRITE", b"app/", b"app0"), ("READ", b"m", b"\0"):
+        key, end = (b64encode(part).decode() for part in span)
+        auth("role/grant", name="app", perm={"permType": kind, "key": key, "range_end": end})
+    auth("enable")
+    app = connect(ann.client, token=auth("authenticate", name="app", password="secret")["token"])
+    own = dui.KeyRange("app/", "app0", "app/")
+    assert app.rights() == dui.Rights("app", "write", [own, dui.KeyRange("m", None)], [own])
 
 
 def test_the_leader_is_known_everywhere_and_moves(start_cluster, connect):

@@ -21,7 +21,7 @@ from .types import (
     Diagnosis, Discovery, ElectionList, Entry, EventList, GivenUp, KeyList, Leader, Lease, LeaseList, LeaveOutcome,
     LockList, LockQueue, Manager,
     ManagerList, Member, MemberList, MemberState, NextQuery, NodeStatus, Operation, Page, QueryResult, Recovered,
-    RecoveredCluster, SelfInfo, SharedChoice, TxnOperation, TxnResult, UserEvent, ViewList, Why, Written,
+    RecoveredCluster, Rights, SelfInfo, SharedChoice, TxnOperation, TxnResult, UserEvent, ViewList, Why, Written,
 )  # fmt: skip
 from .waiting import Blocking, Http, Stream, Suspending, both, finish
 from .watch import Follow, Watch, watch
@@ -108,6 +108,11 @@ class Api:
     async def status(self) -> NodeStatus:
         """The state of the node, and its view of the cluster."""
         return await self._get(NodeStatus, "/v1/status")
+
+    @both
+    async def rights(self) -> Rights:
+        """What this client may do at the node."""
+        return await self._get(Rights, "/v1/rights")
 
     @both
     async def cluster(self) -> ClusterStatus:

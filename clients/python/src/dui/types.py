@@ -15,12 +15,12 @@ from .errors import Problem
 
 __all__ = [
     "AskedQuery", "BatchResult", "Check", "ClusterStatus", "Compare", "Comparison", "ConsistentEntry", "ConsistentList",
-    "ConsistentWritten", "Diagnosis", "Discovery", "DiskUse", "Entry", "Finding", "GivenUp", "KeyList", "KeyUse",
-    "Leader", "LeaderState", "Lease", "LeaveOutcome", "LockPlace", "LockQueue", "Manager", "ManagerList", "Member",
-    "MemberCounts", "MemberKeys", "MemberState", "NodeStatus", "Operation", "Page", "Part", "ProviderInfo",
-    "QueryAnswer", "QueryResult", "Recovered", "RecoveredCluster", "Role", "SelfInfo", "SharedChoice", "SharedUse",
-    "SilentMember", "TxnOperation", "TxnOperationResult", "TxnResult", "UserEvent", "View", "ViewList", "ViewMember",
-    "Why", "WhyEntry", "Written",
+    "ConsistentWritten", "Diagnosis", "Discovery", "DiskUse", "Entry", "Finding", "GivenUp", "KeyList", "KeyRange",
+    "KeyUse", "Leader", "LeaderState", "Lease", "LeaveOutcome", "LockPlace", "LockQueue", "Manager", "ManagerList",
+    "Member", "MemberCounts", "MemberKeys", "MemberState", "NodeStatus", "Operation", "Page", "Part", "ProviderInfo",
+    "QueryAnswer", "QueryResult", "Recovered", "RecoveredCluster", "Rights", "Role", "SelfInfo", "SharedChoice",
+    "SharedUse", "SilentMember", "TxnOperation", "TxnOperationResult", "TxnResult", "UserEvent", "View", "ViewList",
+    "ViewMember", "Why", "WhyEntry", "Written",
 ]  # fmt: skip
 
 Role = Literal["manager", "worker"]
@@ -449,6 +449,31 @@ class ClusterStatus:
 
     nodes: list[NodeStatus]
     silent: list[SilentMember]
+
+
+@dataclass(frozen=True)
+class KeyRange:
+    """The keys from `from_` up to `to`, without `to` itself. `to` is None if the range has no end.
+
+    `prefix` is None unless the range is exactly the keys with one prefix. It is "" for all keys.
+    """
+
+    from_: str
+    to: Optional[str]
+    prefix: Optional[str] = None
+
+
+@dataclass(frozen=True)
+class Rights:
+    """What a client may do: its role, and the keys that it may read and write.
+
+    `name` is the name of its token, its certificate or its user. It is None if the client has none.
+    """
+
+    name: Optional[str]
+    role: Literal["none", "read", "write", "admin"]
+    read: list[KeyRange]
+    write: list[KeyRange]
 
 
 @dataclass(frozen=True)
