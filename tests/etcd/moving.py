@@ -1,4 +1,4 @@
-"""Moves the data of a real etcd into dui and back: by `dui migrate`, and by snapshots."""
+"""Moves the data of a real etcd into dui and back: by `dui migrate`, and by snapshots. Users and roles move too."""
 
 import base64
 import json
@@ -12,6 +12,15 @@ from tests.harness import lab, net, nodes, peers, stores, story
 PATIENCE_S = 60
 LEASE, SHORT_LEASE = "7587883422317413890", "7"
 ALL = {"key": "AA==", "range_end": "AA=="}
+ROOT, APP, READER = "root:pass:word", "app:größe", "reader:all"
+# Commands of etcdctl. The user `machine` has only a certificate.
+USERS = (
+    f"user add {ROOT}", f"user add {APP}", f"user add {READER}", "user add machine --no-password",
+    "role add app", "role grant-permission app readwrite app/ --prefix", "role grant-permission app read config",
+    "role add all", "role grant-permission all read ! --from-key", "role add unused",
+    "user grant-role root root", "user grant-role app app", "user grant-role reader all",
+    "user grant-role machine app", "user grant-role machine all",
+)
 
 
 def setUpModule():
@@ -26,6 +35,29 @@ def coded(text):
 def run(*argv, **options):
     argv = [str(word) for word in argv]
     return subprocess.run(argv, capture_output=True, text=True, timeout=PATIENCE_S, check=False, **options)
+
+
+def etcdctl(place, *argv):
+    return [peers.etcdctl(), "--endpoints", place, "--dial-timeout=20s", "--command-timeout=20s", *argv]
+
+
+def log_in(place, user):
+    name, _, password = user.partition(":")
+    return stores.call(place, "auth/authenticate", {"name": name, "password": password})["token"]
+
+
+def answer(place, token, method, request=None):
+    """The answer without its header, also if it is an error."""
+    text = nodes.ask(place, "POST", f"/v3/{method}", json.dumps(request or {}), token and {"Authorization": token})[1]
+    return {name: part for name, part in json.loads(text).items() if name != "header"}
+
+
+def accounts(place, token=""):
+    """All users with their roles, and all roles with their permissions."""
+    users, roles = (answer(place, token, f"auth/{kind}/list") for kind in ("user", "role"))
+    assert "code" not in users | roles, (users, roles)
+    return ({name: answer(place, token, "auth/user/get", {"name": name}) for name in users.get("users", [])},
+            {name: answer(place, token, "auth/role/get", {"role": name}) for name in roles.get("roles", [])})
 
 
 def entries(place):
@@ -98,6 +130,95 @@ class Moving(unittest.TestCase):
         self.succeed(self.stage.binary, "restore", file, **options)
         return manager, "127.0.0.1:7777"
 
+    def etcd_with_users(self):
+        """Starts an etcd with users and two keys. Returns its address and its accounts. Auth is not enabled yet."""
+        etcd = self.etcd(peers.etcd())
+        for command in (*USERS, "put app/1 mine", "put config shared"):
+            self.succeed(*etcdctl(etcd, *command.split()))
+        return etcd, accounts(etcd)
+
+    def has_users(self, place, expected):
+        """Auth is enabled, the old passwords work, and the rights hold."""
+        root, app = log_in(place, ROOT), log_in(place, APP)
+        self.assertEqual(accounts(place, root), expected)
+        own, shared = {"key": coded("app/1")}, {"key": coded("config")}
+        for key, value in (own, "mine"), (shared, "shared"):
+            self.assertEqual(answer(place, app, "kv/range", key)["kvs"][0]["value"], coded(value))
+        self.assertEqual(answer(place, app, "kv/put", {"key": coded("app/2")}), {})
+        for token, method, request, refusal in (
+            (app, "kv/put", shared, "permission denied"), (app, "kv/range", ALL, "permission denied"),
+            ("", "kv/range", own, "user name is empty"),
+            ("", "auth/authenticate", {"name": "app", "password": "wrong"}, "authentication failed"),
+            ("", "auth/authenticate", {"name": "machine"}, "no password user"),
+        ):
+            self.assertIn(refusal, answer(place, token, method, request).get("message", ""), (method, request))
+
+    def token_file(self, place):
+        """The flag with which a command of dui acts as root."""
+        file = self.stage.dir / "root.token"
+        file.touch(0o600)
+        file.write_text(log_in(place, ROOT))
+        return "--token-file", file
+
+    def migrate(self, etcd, dui, *flags, copies_users=True):
+        """Runs a whole migration. Returns what it has printed to stderr."""
+        moving = stores.Running(self.stage, [self.stage.binary, "migrate", "etcd", etcd, "--addr", dui, "--json",
+                                             *flags])
+        if copies_users:
+            self.assertEqual(moving.result(), {"phase": "users", "users": 4, "roles": 3})
+        self.assertEqual([moving.result()["phase"] for _ in range(2)], ["copied", "follows"])
+        moving.process.signal(signal.SIGTERM)
+        self.assertEqual([moving.result()["phase"] for _ in range(2)], ["moved", "equal"])
+        self.assertEqual(moving.process.wait(PATIENCE_S), 0)
+        return moving.log.read_text()
+
+    def test_users_migrate_into_dui_and_back(self):
+        (etcd, expected), dui = self.etcd_with_users(), Flagged(self.stage, 3)
+        self.succeed(*etcdctl(etcd, "auth", "enable"))
+        follower = dui.places[(dui.leader() + 1) % 3]
+        self.migrate(etcd, follower, "--etcd-user", ROOT)
+        self.has_users(follower, expected)
+        back = self.etcd(peers.etcd(), 21_010)
+        self.migrate(back, follower, "--back", *self.token_file(follower))
+        self.has_users(back, expected)
+
+    def test_a_migration_leaves_auth_disabled_if_the_source_has_it_so(self):
+        (etcd, expected), dui = self.etcd_with_users(), Flagged(self.stage, 1)
+        place = dui.places[dui.leader()]
+        self.migrate(etcd, place)
+        self.assertEqual(accounts(place), expected)
+        self.succeed(*etcdctl(place, "auth", "enable"))
+        self.has_users(place, expected)
+
+    def test_a_migration_of_a_prefix_or_without_root_copies_no_users(self):
+        (etcd, _), dui = self.etcd_with_users(), Flagged(self.stage, 1)
+        self.succeed(*etcdctl(etcd, "role", "grant-permission", "all", "read", "", "--prefix"))
+        self.succeed(*etcdctl(etcd, "auth", "enable"))
+        place = dui.places[dui.leader()]
+        self.migrate(etcd, place, "--etcd-user", ROOT, "--prefix", "app/", copies_users=False)
+        self.assertEqual((len(entries(place)), accounts(place)), (1, ({}, {})))
+        warning = self.migrate(etcd, place, "--etcd-user", READER, "--replace", copies_users=False)
+        self.assertIn("users and roles are not copied", warning)
+        self.assertEqual((len(entries(place)), accounts(place)), (2, ({}, {})))
+
+    def test_users_travel_in_a_snapshot_of_etcd_in_a_backup_and_in_a_snapshot_of_dui(self):
+        etcd, expected = self.etcd_with_users()
+        theirs, backup, ours = (self.stage.dir / name for name in ("etcd.db", "backup", "dui.db"))
+        self.succeed(*etcdctl(etcd, "auth", "enable"))
+        self.succeed(*etcdctl(etcd, "--user", ROOT, "snapshot", "save", theirs))
+        manager, dui = self.restore(theirs)
+        self.has_users(dui, expected)
+        self.assertIn("permission denied", run(*etcdctl(dui, "--user", READER, "snapshot", "save", ours)).stderr)
+        self.assertNotEqual(run(self.stage.binary, "backup", backup).returncode, 0)
+        self.succeed(self.stage.binary, "backup", backup, *self.token_file(dui))
+        manager.kill()
+        _, dui = self.restore(backup)
+        self.has_users(dui, expected)
+        self.succeed(*etcdctl(dui, "--user", ROOT, "snapshot", "save", ours))
+        self.succeed(peers.unpacked_etcd() / "etcdutl", "snapshot", "restore", ours, "--data-dir",
+                     self.stage.dir / "etcd-21010")
+        self.has_users(self.etcd(peers.etcd(), 21_010), expected)
+
     def test_a_migration_logs_in_and_keeps_revisions_leases_and_the_queue_of_a_lock(self):
         etcd, dui = self.etcd(peers.etcd()), Flagged(self.stage, 3)
         self.fill(etcd)
@@ -111,7 +232,7 @@ class Moving(unittest.TestCase):
         password = self.stage.dir / "password"
         password.write_bytes(b"\xef\xbb\xbfpass:word\r\n")
         moving = stores.Running(self.stage, [*command, "--etcd-user", "root", "--etcd-password-file", password])
-        self.assertEqual([moving.result()["phase"] for _ in range(2)], ["copied", "follows"])
+        self.assertEqual([moving.result()["phase"] for _ in range(3)], ["users", "copied", "follows"])
 
         def left():
             shown = self.succeed(peers.etcdctl(), "--endpoints", etcd, "--user", "root:pass:word", "-w", "json",
@@ -121,6 +242,8 @@ class Moving(unittest.TestCase):
         moving.process.signal(signal.SIGTERM)
         moved, equal = moving.result(), moving.result()
         self.assertEqual((moved["leases"], moved["leased_keys"], equal["keys"]), (2, 2, len(before)))
+        self.assertEqual(moving.process.wait(PATIENCE_S), 0)
+        self.succeed(*etcdctl(follower, "--user", ROOT, "auth", "disable"))
         self.continues(follower, before, old_revision)
         self.assertIn(int(stores.call(follower, "lease/timetolive", {"ID": LEASE})["TTL"]), range(500, 599))
         holder = stores.call(follower, "election/leader", {"name": coded("lock")})["kv"]

@@ -38,10 +38,11 @@ READY_S = 120
 
 class Store:
     """Members on 127.0.0.1, with their data in this directory. A subclass knows how
-    to start a member.
+    to start a member. Each member also gets `more_flags`.
     """
 
-    def __init__(self, show, count, directory, first_port):
+    def __init__(self, show, count, directory, first_port, more_flags=()):
+        self.more_flags = more_flags
         self.show, self.directory, self.count = show, pathlib.Path(directory), count
         self.directory.mkdir(parents=True)
         self.ports = [first_port + PORTS_EACH * number for number in range(count)]
@@ -59,7 +60,7 @@ class Store:
 
     def start(self, number):
         """Starts a member. If it ran before, it still has its data."""
-        self.members[number] = self.show.spawn(self.command(number), self.logs[number])
+        self.members[number] = self.show.spawn([*self.command(number), *self.more_flags], self.logs[number])
 
     def leader(self):
         """Waits until all members report the same leader. Returns the number of the leader."""
@@ -274,10 +275,10 @@ class Running:
     def __init__(self, show, argv):
         self._name = pathlib.Path(argv[0]).name
         name = f"{self._name}-{next(self._numbers)}"
-        self._out, self._log = show.dir / f"{name}.out", show.dir / f"{name}.log"
+        self._out, self.log = show.dir / f"{name}.out", show.dir / f"{name}.log"
         self._out.touch()
         self._read = 0
-        self.process = show.spawn(argv, self._log, self._out)
+        self.process = show.spawn(argv, self.log, self._out)
 
     def result(self, timeout_s=30):
         """Waits for the next result."""
@@ -291,7 +292,7 @@ class Running:
                 return json.loads(lines[0])
             if has_ended or time.monotonic() > deadline:
                 why = "has ended" if has_ended else f"has no result within {timeout_s} s"
-                raise FellShort(f"{self._name} {why}: {tail(self._log)}")
+                raise FellShort(f"{self._name} {why}: {tail(self.log)}")
             time.sleep(0.01)
 
     def report(self):
