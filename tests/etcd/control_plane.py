@@ -11,7 +11,7 @@ import ssl
 from tests.deploy import kube
 from tests.harness import lab, net, nodes, verdict
 
-PLACE = "127.0.0.1:6443"
+PORT = 6_443
 # kubeadm and the API server refuse to advertise loopback. Nothing connects to this address.
 ADVERTISED = "192.0.2.1"
 # The namespace of the many objects, and the kinds of each five of them.
@@ -27,7 +27,10 @@ ELECTION = ("--leader-elect-lease-duration", "15m", "--leader-elect-renew-deadli
 
 
 class ControlPlane:
-    def __init__(self, show):
+    """The control planes of one show share their certificates, and differ in their ports."""
+
+    def __init__(self, show, port=PORT):
+        self.port, self.place, self.log = port, f"127.0.0.1:{port}", show.dir / f"kube-apiserver-{port}.log"
         self.show, self.pki, self.programs = show, show.dir / "pki", kube.programs()
         self.api_server = self.controller = None
         kubeadm = self.programs / "kubeadm"
@@ -40,23 +43,23 @@ class ControlPlane:
         self.tls = ssl.create_default_context(cafile=self.pki / "ca.crt")
         self.tls.load_cert_chain(self.pki / "apiserver-kubelet-client.crt", self.pki / "apiserver-kubelet-client.key")
 
-    def start_api_server(self, endpoints):
+    def start_api_server(self, endpoints, *flags):
+        """`flags` override those that are set here."""
         files = {"etcd-cafile": "etcd/ca.crt", "etcd-certfile": "apiserver-etcd-client.crt",
                  "etcd-keyfile": "apiserver-etcd-client.key", "client-ca-file": "ca.crt",
                  "tls-cert-file": "apiserver.crt", "tls-private-key-file": "apiserver.key",
                  "service-account-key-file": "sa.pub", "service-account-signing-key-file": "sa.key"}
-        log = self.show.dir / "kube-apiserver.log"
         self.api_server = self.show.spawn([
             self.programs / "kube-apiserver", "--etcd-servers", endpoints, "--bind-address", "127.0.0.1",
-            "--advertise-address", ADVERTISED, "--service-cluster-ip-range", kube.SERVICES,
+            "--secure-port", self.port, "--advertise-address", ADVERTISED, "--service-cluster-ip-range", kube.SERVICES,
             "--service-account-issuer", "test", "--shutdown-watch-termination-grace-period", "1s",
-            *(f"--{flag}={self.pki / name}" for flag, name in files.items())], log)
+            *(f"--{flag}={self.pki / name}" for flag, name in files.items()), *flags], self.log)
 
         def is_ready():
             if self.api_server.wait(0.3) is not None:
-                raise lab.FellShort(f"kube-apiserver has ended: {nodes.tail(log)}")
+                raise lab.FellShort(f"kube-apiserver has ended: {nodes.tail(self.log)}")
             with contextlib.suppress(OSError, http.client.HTTPException):
-                return nodes.ask(PLACE, "GET", "/readyz", tls=self.tls)[0] == 200
+                return nodes.ask(self.place, "GET", "/readyz", tls=self.tls)[0] == 200
         net.wait_for("kube-apiserver is ready", is_ready, START_S)
 
     def stop_api_server(self):
@@ -67,8 +70,8 @@ class ControlPlane:
     def start_controller(self):
         self.controller = self.show.spawn([
             self.programs / "kube-controller-manager", "--kubeconfig", self.show.dir / "controller-manager.conf",
-            "--master", f"https://{PLACE}", "--controllers", "replicaset-controller", "--secure-port", 0, *ELECTION,
-        ], self.show.dir / "kube-controller-manager.log")
+            "--master", f"https://{self.place}", "--controllers", "replicaset-controller", "--secure-port", 0,
+            *ELECTION], self.show.dir / f"kube-controller-manager-{self.port}.log")
 
     def free_leadership(self):
         """Deletes the lease of a controller manager that has ended. So the next one need not wait."""
@@ -111,7 +114,7 @@ class ControlPlane:
         return self.ask("GET", path, accept=METADATA)["items"] or []
 
     def connect(self):
-        return nodes.connection_to(PLACE, START_S, self.tls)
+        return nodes.connection_to(self.place, START_S, self.tls)
 
     def ask(self, *request, **options):
         with contextlib.closing(self.connect()) as connection:
