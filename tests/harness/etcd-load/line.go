@@ -76,6 +76,9 @@ func dial(address, path string) (*line, error) {
 			{Name: "te", Value: "trailers"},
 		},
 	}
+	if *token != "" {
+		l.headers = append(l.headers, hpack.HeaderField{Name: "token", Value: *token})
+	}
 	l.encoder, l.frames = hpack.NewEncoder(&l.block), http2.NewFramer(l.out, l.in)
 	l.frames.ReadMetaHeaders = hpack.NewDecoder(4096, nil)
 	l.out.WriteString(http2.ClientPreface)

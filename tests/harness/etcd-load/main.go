@@ -53,6 +53,7 @@ var (
 	keyCount    = flag.Int("keys", 1000, "put, get: how many keys there are")
 	clientCount = flag.Int("clients", 1, "put, get: the calls in flight")
 	connections = flag.Int("connections", 1, "put, get: how many connections the clients share")
+	token       = flag.String("token", "", "put, get: the token of a login")
 	duration    = flag.Duration("duration", time.Hour, "put, get: begin no call after this time")
 )
 
