@@ -7,8 +7,10 @@ mod thief;
 
 use std::time::Duration;
 
-use dui_core::wire::{MemberInfo, MemberRecord, Packet, Signed};
-use dui_core::{Event, Fatal, Incarnation, ManagersKeys, MemberState, NodeId, Role, Unsigned};
+use dui_core::wire::{Body, MemberInfo, MemberRecord, Packet, Rumor, RumorId, Signed};
+use dui_core::{
+    Event, Fatal, Incarnation, ManagersKeys, MemberState, MessageCounter, NodeId, Role, Unsigned,
+};
 use dui_sim::{Town, ms, secs};
 use thief::{HONEST, MANAGERS, found, half, harm, move_in, news, private};
 
@@ -110,6 +112,47 @@ fn a_newcomer_that_hears_the_thief_first_still_learns_the_true_managers() {
     assert_eq!(town.belief("new", "cy"), Some(MemberState::Left));
     assert!(
         town.until(secs(10), |town| knows_the_managers(town, "new"))
+            .is_some()
+    );
+}
+
+#[test]
+fn signed_news_spreads_at_once_although_the_thief_has_used_its_rumor_id() {
+    let mut town = town(1, &private(&[1]));
+    for number in 0..20 {
+        move_in(
+            &mut town,
+            &format!("w{number}"),
+            Role::Worker,
+            &private(&[1]),
+        );
+    }
+    let ann = town.run(secs(10)).peer("ann").record().info;
+    let (origin, run, counter) = (ann.id, ann.run, MessageCounter(ann.messages.0 + 1));
+    let mut packet = Packet::new(NodeId(0x7e1f));
+    packet.rumors.push(Rumor {
+        id: RumorId {
+            origin,
+            run,
+            counter,
+        },
+        body: Body::Suspect(Vec::new()),
+    });
+    let names: Vec<String> = town
+        .world
+        .hosts()
+        .iter()
+        .map(|it| it.name.clone())
+        .collect();
+    for name in &names[1..] {
+        thief::send(&mut town, name, &packet, None);
+    }
+    let mut next = news(&town);
+    next.revision += 1;
+    let all_hold = |town: &Town| names.iter().all(|it| town.leader_news(it) == Some(&next));
+    assert!(
+        town.tell_leader("ann", next.clone())
+            .until(ms(50), all_hold)
             .is_some()
     );
 }

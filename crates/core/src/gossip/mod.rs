@@ -250,6 +250,13 @@ impl Gossip {
         self.trim(now);
     }
 
+    /// Drops a kept rumor.
+    pub(crate) fn discard(&mut self, id: RumorId) {
+        if let Some(held) = self.held.remove(&id) {
+            self.bytes -= held.bytes;
+        }
+    }
+
     /// Records that the member `who` has this rumor. Call this when the member has sent
     /// us the rumor or its id.
     pub(crate) fn had(&mut self, id: RumorId, who: NodeId) {
@@ -453,9 +460,7 @@ impl Gossip {
                 break;
             }
             self.by_age.pop_front();
-            if let Some(held) = self.held.remove(&id) {
-                self.bytes -= held.bytes;
-            }
+            self.discard(id);
         }
     }
 }

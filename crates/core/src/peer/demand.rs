@@ -16,7 +16,7 @@ use super::signatures::Offer;
 use crate::clock::Now;
 use crate::id::NodeId;
 use crate::types::{MemberState, Refusal, Role, Unsigned};
-use crate::wire::{MemberInfo, Packet, Path, Signed, Subject};
+use crate::wire::{MemberInfo, Packet, Path, Rumor, Signed, Subject};
 
 /// What a statement would do to this node's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +69,16 @@ impl Peer {
             }
             _ => true,
         }
+    }
+
+    /// Whether this rumor, which has [passed](Self::passes), is a manager's word that this node has
+    /// not applied. Its id does not matter then: anybody can use up a manager's next rumor ids, to
+    /// make its news and its refutations look like duplicates.
+    pub(super) fn is_proven_news(&self, rumor: &Rumor) -> bool {
+        let changes = |said| matches!(self.effect(said), Effect::Changes(_));
+        self.demands_proof()
+            && Signed::of_rumor(&rumor.body).is_some_and(changes)
+            && self.rumors.gossip.get(rumor.id) != Some(rumor)
     }
 
     /// Returns those of the forgotten `ids` of a reconciliation that count. Workers keep no

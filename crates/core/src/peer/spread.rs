@@ -53,7 +53,10 @@ impl Peer {
             packet.gossip.confirmed = group([(id, false)]);
             self.send(path, Some(from), packet);
         }
-        if !self.rumors.gossip.receive(id, from) {
+        let is_new = self.rumors.gossip.receive(id, from);
+        if !is_new && self.is_proven_news(rumor) {
+            self.rumors.gossip.discard(id);
+        } else if !is_new {
             self.outbox.counters.rumors_duplicate += 1;
             // After a long partition, this node may have dropped a live member from its list. That
             // member might not send a newer `Alive` rumor. So apply this duplicate rumor, which
