@@ -213,6 +213,39 @@ async fn a_new_leader_follows_a_crash_and_a_manager_can_forget_the_old_one() {
 }
 
 #[tokio::test]
+async fn managers_with_disks_create_a_cluster_and_keep_it_under_a_new_key_after_a_loss() {
+    let (town, dir) = (Town::new(), tempfile::tempdir().unwrap());
+    let mut clusters = Vec::new();
+    for seed in [1, 2] {
+        let mut nodes = Vec::new();
+        for name in ["ann", "bo", "cy"] {
+            let options = Options {
+                expect: Some(3),
+                data_dir: Some(dir.path().join(name)),
+                ..options(&town, name, Role::Manager)
+            };
+            nodes.push(
+                Node::start_with(options, file(Role::Manager, &[seed], ""))
+                    .await
+                    .unwrap(),
+            );
+        }
+        let news = agree(&Vec::from_iter(&nodes), "three vote", |news| {
+            news.voters.len() == 3
+        })
+        .await;
+        clusters.push(news.cluster_id);
+        for node in &nodes {
+            writes(node).await;
+        }
+        for node in nodes {
+            node.stop().await;
+        }
+    }
+    assert_eq!(clusters[0], clusters[1]);
+}
+
+#[tokio::test]
 async fn streams_outlast_the_demand_if_they_meet_it_and_end_with_their_key() {
     let town = Town::new();
     let (nodes, before) = cluster(&town, ManagersKeys::OPTIONAL).await;
