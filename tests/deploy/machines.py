@@ -7,6 +7,7 @@ capabilities but one: `--privileged` fails where the engine itself lacks some.
 import pathlib
 import subprocess
 import tempfile
+import zlib
 
 from tests.harness import lab
 from tests.harness.containers import docker
@@ -19,13 +20,22 @@ FLAGS = [
 
 
 def image(name, suite, packages):
-    """Makes an image with these packages of a Debian release; a minute or two."""
-    lab.need("debootstrap", "apt-get install debootstrap")
-    with tempfile.TemporaryDirectory() as directory:
-        root = pathlib.Path(directory) / "root"
-        run("debootstrap", "--variant=minbase", f"--include={','.join(packages)}", suite, root, mirror())
-        with subprocess.Popen(["tar", "-C", root, "-c", "."], stdout=subprocess.PIPE) as packed:
-            subprocess.run(["docker", "import", "-", name], stdin=packed.stdout, check=True, capture_output=True)
+    """Makes an image with these packages of a Debian release."""
+    docker("import", root_archive(suite, packages), name)
+
+
+def root_archive(suite, packages):
+    """Packs a root file system once, below the target directory. That takes a minute or two."""
+    listed = ",".join(packages)
+    archive = lab.out() / f"machine-{suite}-{zlib.crc32(listed.encode()):08x}.tar"
+    if not archive.exists():
+        lab.need("debootstrap", "apt-get install debootstrap")
+        with tempfile.TemporaryDirectory(dir=lab.out()) as directory:
+            root, partial = pathlib.Path(directory, "root"), pathlib.Path(directory, "tar")
+            run("debootstrap", "--variant=minbase", f"--include={listed}", suite, root, mirror())
+            run("tar", "--create", "--file", partial, "--directory", root, ".")
+            partial.rename(archive)
+    return archive
 
 
 def mirror():
