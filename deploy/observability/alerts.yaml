@@ -86,6 +86,16 @@ groups:
           description: >-
             Requests still work. "dui status" on such a node gives the cause and the remedy.
 
+      - alert: DuiProofRefused
+        expr: sum by (namespace, job) (increase(dui_proofs_refused_total[5m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: A node of {{ $labels.job }} acts as a manager without the managers' key
+          description: >-
+            The log event "refused" has its address. If "dui keys" shows a missing key, copy
+            the current file to that node. Otherwise somebody may have stolen the cluster key.
+
       - alert: DuiUpgradeUnfinished
         expr: max by (namespace, job) (dui_condition{condition="version_held_back"}) > 0
         for: 1d

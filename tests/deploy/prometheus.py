@@ -2,8 +2,8 @@
 
 `promtool` checks the metrics and the alerts. Then Prometheus loads the file of
 alerts as it is, and answers every query of the dashboard. The causes: a second
-cluster under the same job, a slow disk, entries that fill their memory, a member
-that is killed, and then a second one of the three.
+cluster under the same job, a slow disk, entries that fill their memory, a manager
+without the managers' key, a member that is killed, and then a second one of the three.
 """
 
 import itertools
@@ -13,7 +13,7 @@ import subprocess
 import time
 import urllib.parse
 
-from tests.harness import lab, nodes, verdict
+from tests.harness import lab, managers_key, nodes, verdict
 
 MANAGERS = 3
 OBSERVABILITY = lab.REPO / "deploy/observability"
@@ -31,11 +31,13 @@ SLOW_SYNC_US = 60_000
 def main(show):
     for program, package in (("prometheus", "prometheus"), ("promtool", "prometheus"), ("strace", "strace")):
         lab.need(program, f"apt install {package} (no service of it need run)")
-    cluster = show.cluster(data=True)
-    first = cluster.start("--expect", MANAGERS, "--shared-memory", "1MiB", role="manager")
+    cluster = show.cluster(data=True, key=show.key_file())
+    key = managers_key.write(show.dir / "managers.key", managers_key.generate(show.binary))
+    flags = "--expect", MANAGERS, "--shared-memory", "1MiB", managers_key.FLAG, key
+    first = cluster.start(*flags, role="manager")
     cluster.wait("the first is ready", lambda: first.ready, 10)
     for _ in range(MANAGERS - 1):
-        cluster.start("--expect", MANAGERS, "--shared-memory", "1MiB", "--join", first.peer, role="manager")
+        cluster.start(*flags, "--join", first.peer, role="manager")
     cluster.wait_all_see_all(30)
     leader = cluster.wait("all know a leader", cluster.leader, 30)["id"]
     tool(show, "metrics", stdin=page(first))
@@ -63,6 +65,10 @@ def main(show):
     strace.wait(10)
     stray.process.kill()
     scrape(targets, cluster.live)
+
+    impostor = cluster.start("--expect", MANAGERS, "--join", first.peer, slot=MANAGERS + 1, role="manager")
+    fires(show, "DuiProofRefused", time.monotonic(), NO_LEADER_S_MAX)
+    kill(cluster, impostor)
 
     kill(cluster, slow)
     fires(show, "DuiMemberFailed", time.monotonic(), MINUTE_S_MAX)
