@@ -4,7 +4,7 @@
     python3 -m xtask.chart --check          fails if the files differ from the chart
     python3 -m xtask.chart --check --helm P the same, but renders the chart with the program P
 
-The files do not contain the secret. docs/operating/kubernetes.md shows how to create it.
+The files do not contain the secrets. docs/operating/kubernetes.md shows how to create them.
 """
 
 import argparse
@@ -15,7 +15,7 @@ from xtask.charts import REPO, rendered
 
 OUT = REPO / "deploy/kubernetes"
 # The values for these files. If the chart got no existing secret, it would create keys.
-VALUES = {"secrets": {"existing": "dui"}}
+VALUES = {"secrets": {"existing": "dui", "workers": "dui-workers"}}
 HEAD = "# Rendered from deploy/helm/dui by xtask/chart.py: change the chart.\n"
 
 

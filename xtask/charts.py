@@ -25,9 +25,10 @@ def installed_helm() -> str:
     return str(found)
 
 
-def rendered(values: Mapping[str, object], *flags: str, release: str = "dui", helm: str = "") -> dict[str, str]:
+def rendered(values: Mapping[str, object], *flags: str, release: str = "dui", helm: str = "",
+             chart: pathlib.Path = CHART) -> dict[str, str]:
     """The rendered text of each template, by its name. Empty results are omitted."""
-    command = [helm or installed_helm(), "template", release, str(CHART), "--values", "-", *flags]
+    command = [helm or installed_helm(), "template", release, str(chart), "--values", "-", *flags]
     # The user's own cluster must have no part in the result.
     command += ["--kubeconfig", os.devnull, "--namespace", "default"]
     done = subprocess.run(command, input=json.dumps(values), capture_output=True, text=True)

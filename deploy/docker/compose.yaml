@@ -18,10 +18,7 @@ x-node: &node
   build:
     context: ../..
     dockerfile: deploy/docker/Dockerfile.build
-  # The flag is for the node. The variable DUI_TOKEN_FILE below is for commands
-  # in the container, such as `dui members`.
   command: ["run", "--token-file", "/run/secrets/tokens"]
-  secrets: [cluster_key, tokens, admin_token]
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
@@ -35,12 +32,18 @@ x-node: &node
 
 x-settings: &settings
   DUI_KEY_FILE: /run/secrets/cluster_key
-  DUI_TOKEN_FILE: /run/secrets/admin_token
   # If the network forwards multicast, the nodes also find one another by multicast.
   DUI_JOIN: m1,m2,m3
 
+x-manager-node: &manager-node
+  <<: *node
+  secrets: [cluster_key, tokens, managers_key, admin_token]
+
 x-manager: &manager
   <<: *settings
+  DUI_MANAGERS_KEY_FILE: /run/secrets/managers_key
+  # This is for commands in the container, such as `dui members`. The node uses the flag --token-file.
+  DUI_TOKEN_FILE: /run/secrets/admin_token
   # The number of managers that create the cluster. They create it when all of them run.
   DUI_EXPECT: "3"
   DUI_DATA_DIR: /data
@@ -49,21 +52,23 @@ x-manager: &manager
 
 services:
   m1:
-    <<: *node
+    <<: *manager-node
     environment: {<<: *manager, DUI_NAME: m1}
     volumes: ["m1:/data"]
   m2:
-    <<: *node
+    <<: *manager-node
     environment: {<<: *manager, DUI_NAME: m2}
     volumes: ["m2:/data"]
   m3:
-    <<: *node
+    <<: *manager-node
     environment: {<<: *manager, DUI_NAME: m3}
     volumes: ["m3:/data"]
   # Each start of a worker creates a new node. Its name is the id of its container.
   worker:
     <<: *node
-    environment: {<<: *settings, DUI_ROLE: worker}
+    # A worker gets neither the private half of the managers' key nor a token.
+    secrets: [cluster_key, tokens, managers_pub]
+    environment: {<<: *settings, DUI_ROLE: worker, DUI_MANAGERS_KEY_FILE: /run/secrets/managers_pub}
 
 volumes:
   m1:
@@ -75,5 +80,9 @@ secrets:
     file: ./secrets/cluster.key
   tokens:
     file: ./secrets/tokens
+  managers_key:
+    file: ./secrets/managers.key
+  managers_pub:
+    file: ./secrets/managers.pub
   admin_token:
     file: ./secrets/admin.token

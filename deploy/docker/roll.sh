@@ -65,6 +65,11 @@ managers_are_whole() {
     done
 }
 
+# Compose would notice a missing secret only after the first manager is gone.
+while read -r file; do
+    [[ -f "$file" ]] || fail "there is no secret $file: run \`deploy/create-secrets.sh $(dirname "$file")\` first"
+done < <("${compose[@]}" config | sed -n '/^secrets:/,/^[^ ]/s|^ *file: /|/|p')
+
 whole="all managers are ready and vote"
 wait_until "$whole" "Start those that are missing first: \`up --detach --no-recreate\`." managers_are_whole
 for manager in "${managers[@]}"; do

@@ -53,8 +53,6 @@ spec:
         - name: dui
           image: dui:0.2.0
           imagePullPolicy: IfNotPresent
-          # The flag is for the node. The variable DUI_TOKEN_FILE below is for
-          # commands in the container, such as `dui members`.
           args: ["run", "--token-file", "/secrets/tokens"]
           env:
             - name: DUI_NAME
@@ -75,6 +73,9 @@ spec:
               value: dns:dui-nodes
             - name: DUI_KEY_FILE
               value: /secrets/cluster.key
+            - name: DUI_MANAGERS_KEY_FILE
+              value: /secrets/managers.key
+            # This is for commands in the container, such as `dui members`. The node uses the flag --token-file.
             - name: DUI_TOKEN_FILE
               value: /secrets/admin.token
             - name: DUI_DRAIN

@@ -49,8 +49,6 @@ spec:
         - name: dui
           image: dui:0.2.0
           imagePullPolicy: IfNotPresent
-          # The flag is for the node. The variable DUI_TOKEN_FILE below is for
-          # commands in the container, such as `dui members`.
           args: ["run", "--token-file", "/secrets/tokens"]
           env:
             - name: DUI_NAME
@@ -71,8 +69,8 @@ spec:
               value: dns:dui-nodes
             - name: DUI_KEY_FILE
               value: /secrets/cluster.key
-            - name: DUI_TOKEN_FILE
-              value: /secrets/admin.token
+            - name: DUI_MANAGERS_KEY_FILE
+              value: /secrets/managers.pub
             - name: DUI_DRAIN
               value: 5s
             - name: DUI_LEAVE_TIMEOUT
@@ -115,5 +113,5 @@ spec:
       volumes:
         - name: secrets
           secret:
-            secretName: dui
+            secretName: dui-workers
             defaultMode: 0440

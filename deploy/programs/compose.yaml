@@ -1,6 +1,6 @@
 # Programs of which only one may run at a time. They use the cluster of deploy/docker.
 #
-#   deploy/create-secrets.sh deploy/docker/secrets
+#   deploy/create-secrets.sh deploy/docker/secrets programs
 #   docker-compose --file deploy/docker/compose.yaml up --detach
 #   docker-compose --file deploy/programs/compose.yaml up --detach --build --scale worker=2 --scale web=2
 #   docker-compose --file deploy/docker/compose.yaml exec m1 /dui elections
@@ -18,7 +18,7 @@ x-program: &program
   environment:
     # If one node does not answer, dui uses the next one.
     DUI_ADDR: m1:7777,m2:7777,m3:7777
-    # The token only needs the role `write`: `dui token generate --role write`.
+    # This token has the role `write`.
     DUI_TOKEN_FILE: /run/secrets/token
   secrets: [token]
   # This init process removes processes that have ended.
@@ -55,4 +55,4 @@ networks:
 
 secrets:
   token:
-    file: ../docker/secrets/admin.token
+    file: ../docker/secrets/programs.token

@@ -1,4 +1,6 @@
 # Programs of which only one may run at a time. They use the cluster of deploy/kubernetes.
+# Their token has the role `write`. It is in the secret `programs`: see "Add a
+# client" in docs/operating/kubernetes.md.
 #
 #   docker build --tag dui-programs deploy/programs
 #   kubectl apply --filename deploy/programs/kubernetes.yaml
@@ -44,9 +46,7 @@ spec:
           volumes:
             - name: token
               secret:
-                secretName: dui
-                # The token only needs the role `write`: `dui token generate --role write`.
-                items: [{key: admin.token, path: token}]
+                secretName: programs
                 defaultMode: 0440
 ---
 # Only one of these workers runs. The other pod waits until the first one stops.
@@ -78,8 +78,7 @@ spec:
       volumes:
         - name: token
           secret:
-            secretName: dui
-            items: [{key: admin.token, path: token}]
+            secretName: programs
             defaultMode: 0440
 ---
 # Only the leader serves this port. The program itself does not use dui. It runs
@@ -124,8 +123,7 @@ spec:
       volumes:
         - name: token
           secret:
-            secretName: dui
-            items: [{key: admin.token, path: token}]
+            secretName: programs
             defaultMode: 0440
 ---
 apiVersion: v1

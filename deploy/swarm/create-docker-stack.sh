@@ -1,12 +1,16 @@
 #!/usr/bin/env bash
 # Deploys stack.yml, or updates it.
 #
-#   create-docker-stack.sh HOST…     the hosts that get a manager: usually three
-#   create-docker-stack.sh           the same hosts as before
+#   create-docker-stack.sh HOST…            the hosts that get a manager: usually three
+#   create-docker-stack.sh                  the same hosts as before
+#   create-docker-stack.sh --demand-proof   the last step when a cluster adopts the managers' key
 #
 # Run this script on a Swarm manager. It labels the hosts, and creates the
 # network and the secrets if they do not exist. Then it deploys the stack. It
 # waits until Swarm has replaced all outdated tasks, and until there is a leader.
+#
+# A cluster that has no managers' key gets one, but does not demand its proof
+# until you pass --demand-proof. docs/operating/swarm.md has the steps.
 #
 # Every host needs the image. Without a registry, first copy the image to each host:
 #
@@ -27,6 +31,12 @@ fail() {
     exit 1
 }
 
+must_demand=0
+if [[ "${1:-}" == --demand-proof ]]; then
+    must_demand=1
+    shift
+fi
+
 labelled() {
     local nodes
     mapfile -t nodes < <(docker node ls --quiet)
@@ -34,16 +44,28 @@ labelled() {
         grep -c . || true
 }
 
-# Prints a part of the managers' container settings. Prints nothing if the stack
-# is not deployed. Usage: deployed TEMPLATE
+# Prints a part of the container settings of the managers, or of another service.
+# Prints nothing if the stack is not deployed. Usage: deployed TEMPLATE [SERVICE]
 deployed() {
     ((is_update)) || return 0
-    docker service inspect --format "{{with .Spec.TaskTemplate.ContainerSpec}}$1{{end}}" "${stack}_manager"
+    docker service inspect --format "{{with .Spec.TaskTemplate.ContainerSpec}}$1{{end}}" "${stack}_${2:-manager}"
 }
 
-# Prints the name of the secret that the managers have in this file. Usage: deployed_secret FILE
+# Prints the name of the secret in this file. Usage: deployed_secret FILE [SERVICE]
 deployed_secret() {
-    deployed "{{range .Secrets}}{{if eq .File.Name \"$1\"}}{{.SecretName}}{{end}}{{end}}"
+    deployed "{{range .Secrets}}{{if eq .File.Name \"$1\"}}{{.SecretName}}{{end}}{{end}}" "${2:-manager}"
+}
+
+# Prints a container of this service on this host, if there is one.
+container_of() {
+    docker ps --quiet --filter "label=com.docker.swarm.service.name=${stack}_$1" | head -n 1
+}
+
+# Runs a command of dui on this host. Only a manager has a token. A worker needs yours, in DUI_TOKEN.
+ask() {
+    local container
+    container="$(container_of manager)"
+    docker exec --env DUI_TOKEN "${container:-$(container_of worker)}" /dui "$@"
 }
 
 update_state() {
@@ -65,12 +87,23 @@ image="$(deployed '{{.Image}}')"
 key_secret="$(deployed_secret cluster_key)"
 tokens_secret="$(deployed_secret tokens)"
 admin_secret="$(deployed_secret admin_token)"
+private_deployed="$(deployed_secret managers_key)"
+public_deployed="$(deployed_secret managers_pub worker)"
+private="${DUI_MANAGERS_KEY_SECRET:-${private_deployed:-${stack}_managers_key}}"
+public="${DUI_MANAGERS_PUB_SECRET:-${public_deployed:-${stack}_managers_pub}}"
+private="${private%_optional}"
+public="${public%_optional}"
 export DUI_IMAGE="${DUI_IMAGE:-${image:-dui}}"
 export DUI_KEY_SECRET="${DUI_KEY_SECRET:-${key_secret:-dui_cluster_key}}"
 export DUI_TOKENS_SECRET="${DUI_TOKENS_SECRET:-${tokens_secret:-dui_tokens}}"
 export DUI_ADMIN_SECRET="${DUI_ADMIN_SECRET:-${admin_secret:-dui_admin_token}}"
 docker image inspect "$DUI_IMAGE" >/dev/null 2>&1 ||
     fail "there is no image '$DUI_IMAGE': run \`make image\`, or set DUI_IMAGE; the other hosts need it, too"
+
+if ((must_demand)) && ! [[ "$(ask keys --json)" =~ \"may_demand\":\ *true ]]; then
+    ask keys >&2 || true
+    fail "it is not safe to demand the proof, so nothing has changed: first run this script without --demand-proof; on a host without a dui manager, set DUI_TOKEN"
+fi
 
 for host in "$@"; do
     docker node update --label-add dui.manager=true "$host" >/dev/null ||
@@ -95,18 +128,45 @@ has() {
     docker secret inspect "$1" >/dev/null 2>&1
 }
 dui() {
-    docker run --rm --network none "$DUI_IMAGE" "$@"
+    docker run --rm --interactive --log-driver none --network none "$DUI_IMAGE" "$@"
 }
+fail_missing() {
+    fail "there is no secret '$1': create it as docs/operating/swarm.md describes, or unset $2"
+}
+# Nodes with a new key could not reach the running nodes.
+((!is_update)) || has "$DUI_KEY_SECRET" || fail_missing "$DUI_KEY_SECRET" DUI_KEY_SECRET
+# This key comes first, so that a second attempt does not take a new cluster for an existing one.
+if ! has "$private"; then
+    [[ -z "$private_deployed" ]] || fail_missing "$private" DUI_MANAGERS_KEY_SECRET
+    for secret in "$public" {"$private","$public"}_optional; do
+        ! has "$secret" || fail "the secret '$secret' belongs to '$private', which is missing: remove it, and try again"
+    done
+    key="$(dui keys generate --managers </dev/null)" ||
+        fail "the image '$DUI_IMAGE' cannot make a managers' key: set DUI_IMAGE to a newer one"
+    half="$(dui keys public <<<"$key")"
+    # Swarm can neither change a secret nor show it. So an existing cluster gets the secrets for both steps now.
+    if has "$DUI_KEY_SECRET"; then
+        put "${private}_optional" <<<"$key"$'\nproof optional'
+        put "${public}_optional" <<<"$half"$'\nproof optional'
+    fi
+    put "$public" <<<"$half"
+    put "$private" <<<"$key"
+fi
+has "$public" || fail_missing "$public" DUI_MANAGERS_PUB_SECRET
+suffix=""
+if ((!must_demand)) && has "${private}_optional"; then
+    suffix=_optional
+elif ((is_update && !must_demand)) && [[ -z "$private_deployed" || "$private_deployed" == *_optional ]]; then
+    fail "the secret '$private' could cut off running nodes: unset DUI_MANAGERS_KEY_SECRET and DUI_MANAGERS_PUB_SECRET, or set them to unused names"
+fi
+export DUI_MANAGERS_KEY_SECRET="$private$suffix" DUI_MANAGERS_PUB_SECRET="$public$suffix"
 if ! has "$DUI_KEY_SECRET"; then
-    # Nodes with a new key could not reach the running nodes.
-    ((!is_update)) ||
-        fail "there is no secret '$DUI_KEY_SECRET': create it as docs/operating/swarm.md describes, or unset DUI_KEY_SECRET"
-    key="$(dui keys generate)"
+    key="$(dui keys generate </dev/null)"
     put "$DUI_KEY_SECRET" <<<"$key"
 fi
 if ! has "$DUI_TOKENS_SECRET"; then
     # The first line is for the nodes. The second line is the token.
-    token="$(dui token generate --role admin --name admin)"
+    token="$(dui token generate --role admin --name admin </dev/null)"
     put "$DUI_ADMIN_SECRET" <<<"${token##*$'\n'}"
     put "$DUI_TOKENS_SECRET" <<<"${token%%$'\n'*}"
 fi
@@ -136,15 +196,23 @@ if ((is_update)); then
     done
 fi
 
+if [[ -n "$suffix" ]]; then
+    echo "create-docker-stack: workers can still act as managers: run this script again with --demand-proof" >&2
+elif has "${private}_optional"; then
+    docker secret rm {"$private","$public"}_optional >/dev/null
+fi
+
 if [[ "$(docker node inspect --format '{{.Spec.Availability}}' self)" != active ]]; then
     echo "create-docker-stack: deployed; no task runs on this host, so ask another one for the leader"
     exit 0
 fi
-# Whether the worker on this host knows a leader.
+# Whether a node on this host knows a leader. A worker has no token, so its log must tell.
 is_led() {
-    local worker
-    worker="$(docker ps --quiet --filter "label=com.docker.swarm.service.name=${stack}_worker" | head -n 1)"
-    [[ -n "$worker" ]] && leader="$(docker exec "$worker" /dui leader 2>/dev/null)"
+    if [[ "$(docker node inspect --format '{{index .Spec.Labels "dui.manager"}}' self)" == true ]]; then
+        leader="$(docker exec "$(container_of manager)" /dui leader 2>/dev/null)"
+    else
+        leader="$(docker logs "$(container_of worker)" 2>&1 | grep leader_changed | tail -n 1)"
+    fi
 }
 deadline=$((SECONDS + patience_s))
 until is_led; do

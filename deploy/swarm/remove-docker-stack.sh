@@ -33,21 +33,25 @@ wait_until() {
 (($# == 0)) || [[ $# == 1 && "$1" == --all ]] || fail "the only argument is --all"
 docker node ls >/dev/null 2>&1 || fail "run this on a Swarm manager: \`docker node ls\` works there"
 
-# Prints a part of the managers' container settings. Prints nothing if the stack
-# is not deployed. Usage: deployed TEMPLATE
+# Prints a part of the container settings of the managers, or of another service.
+# Prints nothing if the stack is not deployed. Usage: deployed TEMPLATE [SERVICE]
 deployed() {
-    docker service inspect --format "{{with .Spec.TaskTemplate.ContainerSpec}}$1{{end}}" "${stack}_manager" 2>/dev/null || true
+    docker service inspect --format "{{with .Spec.TaskTemplate.ContainerSpec}}$1{{end}}" "${stack}_${2:-manager}" 2>/dev/null || true
 }
-# Prints the name of a secret. Usage: secret_of FILE DEFAULT
+# Prints the name of a secret. Usage: secret_of FILE DEFAULT [SERVICE]
 secret_of() {
     local name
-    name="$(deployed "{{range .Secrets}}{{if eq .File.Name \"$1\"}}{{.SecretName}}{{end}}{{end}}")"
+    name="$(deployed "{{range .Secrets}}{{if eq .File.Name \"$1\"}}{{.SecretName}}{{end}}{{end}}" "${3:-manager}")"
     echo "${name:-$2}"
 }
 image="$(deployed '{{.Image}}')"
 key_secret="$(secret_of cluster_key "${DUI_KEY_SECRET:-dui_cluster_key}")"
 tokens_secret="$(secret_of tokens "${DUI_TOKENS_SECRET:-dui_tokens}")"
 admin_secret="$(secret_of admin_token "${DUI_ADMIN_SECRET:-dui_admin_token}")"
+private="$(secret_of managers_key "${DUI_MANAGERS_KEY_SECRET:-${stack}_managers_key}")"
+public="$(secret_of managers_pub "${DUI_MANAGERS_PUB_SECRET:-${stack}_managers_pub}" worker)"
+private="${private%_optional}"
+public="${public%_optional}"
 
 # Read the ids of the tasks now. Docker does not list tasks any more after their service is removed.
 mapfile -t services < <(docker service ls --quiet --filter "label=com.docker.stack.namespace=$stack")
@@ -67,7 +71,8 @@ done
 if [[ "${1:-}" != --all ]]; then
     echo "remove-docker-stack: removed; the volumes, the network and the secrets stay"
     [[ -z "$image" ]] || echo "remove-docker-stack: to deploy the same stack again, set DUI_IMAGE=$image" \
-        "DUI_KEY_SECRET=$key_secret DUI_TOKENS_SECRET=$tokens_secret DUI_ADMIN_SECRET=$admin_secret"
+        "DUI_KEY_SECRET=$key_secret DUI_TOKENS_SECRET=$tokens_secret DUI_ADMIN_SECRET=$admin_secret" \
+        "DUI_MANAGERS_KEY_SECRET=$private DUI_MANAGERS_PUB_SECRET=$public"
     exit 0
 fi
 
@@ -77,7 +82,7 @@ remove() {
 }
 wait_until "network $network is removed" "\`docker network rm $network\` says why." remove network "$network"
 wait_until "the volume is removed" "\`docker volume rm ${stack}_data\` says why." remove volume "${stack}_data"
-for secret in "$key_secret" "$tokens_secret" "$admin_secret"; do
+for secret in "$key_secret" "$tokens_secret" "$admin_secret" {"$private","$public"}{,_optional}; do
     wait_until "secret $secret is removed" "\`docker secret rm $secret\` says why." remove secret "$secret"
 done
 for host in $(docker node ls --quiet); do

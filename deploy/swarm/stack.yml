@@ -10,17 +10,11 @@ version: "3.8"
 
 x-node: &node
   image: ${DUI_IMAGE:-dui}
-  # The flag is for the node. The variable DUI_TOKEN_FILE below is for commands
-  # in the container, such as `dui members`.
   command: ["run", "--token-file", "/run/secrets/tokens"]
   networks:
     dui:
       # `tasks.dui` has the addresses of all nodes. Clients use http://dui:7777.
       aliases: [dui]
-  secrets:
-    - {source: cluster_key, target: cluster_key, uid: "65532", gid: "65532", mode: 0400}
-    - {source: tokens, target: tokens, uid: "65532", gid: "65532", mode: 0400}
-    - {source: admin_token, target: admin_token, uid: "65532", gid: "65532", mode: 0400}
   read_only: true
   cap_drop: [ALL]
   # Swarm publishes the address of a task only after its first successful check.
@@ -31,7 +25,6 @@ x-node: &node
 
 x-settings: &settings
   DUI_KEY_FILE: /run/secrets/cluster_key
-  DUI_TOKEN_FILE: /run/secrets/admin_token
   # Select the address by its subnet. The interface eth0 may belong to Swarm's ingress network.
   DUI_BIND: ${DUI_SUBNET:-10.77.0.0/24}
   # An overlay network has the name tasks.dui. A macvlan network forwards multicast.
@@ -42,8 +35,16 @@ x-settings: &settings
 services:
   manager:
     <<: *node
+    secrets:
+      - &cluster_key {source: cluster_key, target: cluster_key, uid: "65532", gid: "65532", mode: 0400}
+      - &tokens {source: tokens, target: tokens, uid: "65532", gid: "65532", mode: 0400}
+      - {source: managers_key, target: managers_key, uid: "65532", gid: "65532", mode: 0400}
+      - {source: admin_token, target: admin_token, uid: "65532", gid: "65532", mode: 0400}
     environment:
       <<: *settings
+      DUI_MANAGERS_KEY_FILE: /run/secrets/managers_key
+      # This is for commands in the container, such as `dui members`. The node uses the flag --token-file.
+      DUI_TOKEN_FILE: /run/secrets/admin_token
       DUI_NAME: "{{.Node.Hostname}}"
       # The number of managers that create the cluster. They create it when all of them run.
       DUI_EXPECT: "${DUI_MANAGERS:-3}"
@@ -70,8 +71,14 @@ services:
 
   worker:
     <<: *node
+    # A worker gets neither the private half of the managers' key nor a token.
+    secrets:
+      - *cluster_key
+      - *tokens
+      - {source: managers_pub, target: managers_pub, uid: "65532", gid: "65532", mode: 0400}
     environment:
       <<: *settings
+      DUI_MANAGERS_KEY_FILE: /run/secrets/managers_pub
       DUI_NAME: "{{.Node.Hostname}}-worker"
       DUI_ROLE: worker
     deploy:
@@ -98,6 +105,12 @@ secrets:
   tokens:
     external: true
     name: ${DUI_TOKENS_SECRET:-dui_tokens}
+  managers_key:
+    external: true
+    name: ${DUI_MANAGERS_KEY_SECRET:-dui_managers_key}
+  managers_pub:
+    external: true
+    name: ${DUI_MANAGERS_PUB_SECRET:-dui_managers_pub}
   admin_token:
     external: true
     name: ${DUI_ADMIN_SECRET:-dui_admin_token}

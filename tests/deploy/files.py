@@ -3,6 +3,7 @@
     files.py [TEST…]
 """
 
+import base64
 import itertools
 import json
 import pathlib
@@ -36,6 +37,18 @@ def pod(found, kind, name):
 
 def settings(spec):
     return {one["name"]: one.get("value") for one in spec["containers"][0]["env"]}
+
+
+def secrets(running=None, **values):
+    """The files of the chart's secrets, by their names. `running` has the files of the secret before an upgrade."""
+    if running is None:
+        text = charts.rendered(values)["secret.yaml"]
+    else:
+        data = {name: base64.b64encode(content.encode()).decode() for name, content in running.items()}
+        with lookup.serving([{"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "dui"}, "data": data}]) as flags:
+            text = charts.rendered(values, *flags)["secret.yaml"]
+    return {one["metadata"]["name"]: {name: base64.b64decode(content).decode() for name, content in one["data"].items()}
+            for one in yaml.load_all(text, Loader)}
 
 
 def mib(size):
@@ -92,7 +105,7 @@ class Chart(unittest.TestCase):
                          for kind in ("", "fast")],
             "workers": [{"kind": "Deployment"}, {"replicas": 0},
                         {"kind": "DaemonSet", "nodeSelector": {"disk": "ssd"}}],
-            "secrets": [{"existing": ""}, {"existing": "mine"}],
+            "secrets": [{"existing": ""}, {"existing": "mine", "workers": "theirs"}],
             "settings": [{}, {"DUI_LOG_FORMAT": "json", "DUI_VOTERS_MAX": 3}],
             "serviceMonitor": [{"enabled": False}, {"enabled": True, "labels": {"team": "a"}}],
             "networkPolicy": [{"enabled": True}, {"enabled": False}],
@@ -108,12 +121,6 @@ class Chart(unittest.TestCase):
                 self.assertEqual(("Secret", "dui") in found, not secret)
                 volumes = pod(found, "StatefulSet", "dui-manager")["volumes"]
                 self.assertEqual(volumes[0]["secret"]["secretName"], secret or "dui")
-
-    def test_an_upgrade_keeps_the_keys(self):
-        secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "dui"}, "data": {"cluster.key": "a2V5"}}
-        with lookup.serving([secret]) as flags:
-            kept = yaml.safe_load(charts.rendered({}, *flags)["secret.yaml"])
-        self.assertEqual((kept.get("data"), kept.get("stringData")), (secret["data"], None))
 
     def test_a_pod_is_killed_only_after_it_has_had_time_to_leave(self):
         for stop, fits in ({"drain": 5, "leave": 40, "gracePeriod": 46}, True), \
@@ -158,6 +165,58 @@ class Chart(unittest.TestCase):
         found = charts.rendered({}, release="blue")
         self.assertIn("value: dns:blue-dui-nodes", found["managers.yaml"])
         self.assertIn("app.kubernetes.io/instance: blue", found["services.yaml"])
+
+
+class Secrets(unittest.TestCase):
+    """Workers get neither the admin token nor the private half of the managers' key."""
+
+    OLD = {"cluster.key": "key", "tokens": "hashes", "admin.token": "token", "server.pem": "certificate"}
+
+    def test_a_new_release_demands_the_proof_and_its_workers_have_a_secret_of_their_own(self):
+        made = secrets()
+        shared = ("cluster.key", "tokens", "managers.pub")
+        self.assertEqual(made["dui-workers"], {name: made["dui"][name] for name in shared})
+        self.assertRegex(made["dui"]["managers.key"], r"\Aprivate \S+\n\Z")
+        self.assertRegex(made["dui"]["managers.pub"], r"\Apublic \S+\n\Z")
+        for values, name in ({}, "dui-workers"), ({"existing": "mine", "workers": "theirs"}, "theirs"):
+            worker = pod(objects(secrets=values), "Deployment", "dui-worker")
+            self.assertEqual([volume["secret"]["secretName"] for volume in worker["volumes"]], [name])
+            self.assertEqual(settings(worker)["DUI_MANAGERS_KEY_FILE"], "/secrets/managers.pub")
+            self.assertNotIn("DUI_TOKEN_FILE", settings(worker))
+
+    def test_an_upgrade_keeps_all_files_and_demands_the_proof_only_when_told(self):
+        with self.assertRaisesRegex(charts.Refused, "Upgrade without it first"):
+            secrets(self.OLD, secrets={"demandProof": True})
+        adopting = secrets(self.OLD)
+        self.assertLessEqual(self.OLD.items(), adopting["dui"].items())
+        self.assertEqual(set(adopting["dui-workers"]), {"cluster.key", "tokens", "managers.pub", "server.pem"})
+        self.assertEqual(json.dumps(adopting).count("\\nproof optional\\n"), 3)
+        self.assertEqual(secrets(adopting["dui"]), adopting)
+        demanding = secrets(adopting["dui"], secrets={"demandProof": True})
+        self.assertEqual(json.dumps(demanding), json.dumps(adopting).replace("proof optional\\n", ""))
+        self.assertEqual(secrets(demanding["dui"]), demanding)
+
+    def test_an_existing_secret_alone_works_as_before(self):
+        found = objects(secrets={"existing": "mine"})
+        for spec in pod(found, "Deployment", "dui-worker"), pod(found, "StatefulSet", "dui-manager"):
+            self.assertEqual(spec["volumes"][0]["secret"]["secretName"], "mine")
+            self.assertNotIn("DUI_MANAGERS_KEY_FILE", settings(spec))
+
+    def test_values_that_cannot_work_are_refused(self):
+        for values, remedy in (({"workers": "theirs"}, "Set both"), ({"existing": "a", "workers": "a"}, "must differ"),
+                               ({"existing": "a", "workers": "b", "demandProof": True}, "delete the line")):
+            with self.assertRaisesRegex(charts.Refused, remedy):
+                objects(secrets=values)
+
+    def test_no_worker_and_no_program_of_the_other_files_has_them(self):
+        compose, swarm = (yaml.safe_load((REPO / "deploy" / name).read_text())["services"]["worker"]["secrets"]
+                          for name in ("docker/compose.yaml", "swarm/stack.yml"))
+        for names in compose, [secret["source"] for secret in swarm]:
+            self.assertEqual(names, ["cluster_key", "tokens", "managers_pub"])
+        programs = yaml.safe_load((REPO / "deploy/programs/compose.yaml").read_text())["secrets"]
+        self.assertEqual(programs, {"token": {"file": "../docker/secrets/programs.token"}})
+        mounted = re.findall(r"secretName: (\S+)", (REPO / "deploy/programs/kubernetes.yaml").read_text())
+        self.assertEqual(set(mounted), {"programs"})
 
 
 class Files(unittest.TestCase):

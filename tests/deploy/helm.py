@@ -21,11 +21,11 @@ VALUES = [
     ["", "managers.persistence.enabled=false", "managers.replicas=5",
      "managers.replicas=7,managers.persistence.enabled=false,settings.DUI_VOTERS_MAX=7"],
     ["", "workers.replicas=0", "workers.kind=DaemonSet"],
-    ["", "secrets.existing=mine"],
+    ["", "secrets.existing=mine", "secrets.existing=mine,secrets.workers=theirs"],
     ["", "networkPolicy.enabled=false,podDisruptionBudget.enabled=false",
      "serviceMonitor.enabled=true,serviceMonitor.labels.team=blue"],
 ]
-REFUSED = ["stop.gracePeriod=45", "managers.replicas=2", "workers.kind=Job", "unknown=1",
+REFUSED = ["stop.gracePeriod=45", "managers.replicas=2", "workers.kind=Job", "unknown=1", "secrets.workers=theirs",
            "settings.DUI_DRAIN=2m", "settings.DUI_LEAVE_TIMEOUT=2m",
            "managers.replicas=7,managers.persistence.enabled=false"]
 

@@ -21,7 +21,7 @@ from tests.harness.containers import docker
 PACKAGES = ["kubernetes-server=1.34", "kubernetes-node=1.34", "kubernetes-client=1.34", "kubernetes-helm", "coredns"]
 HOST, ADDRESS, PODS, SERVICES = "host", "10.244.0.1", "10.244.0.0/24", "10.96.0.0/24"
 # Each volume is used once.
-VOLUMES = 20
+VOLUMES = 30
 PATIENCE_S = 120
 
 KUBECONFIG = {

@@ -4,14 +4,15 @@ The show takes the commands from the page, and does between them what the text s
 After each section, it checks the result. `tests/deploy/kube.py` has the cluster.
 """
 
+import contextlib
 import json
 import os
-import subprocess
 import time
 
-from tests.deploy import kube
+from tests.deploy import holdings, kube, release
 from tests.docs.commands import blocks
 from tests.harness import lab, verdict
+from tests.harness.containers import need_image
 
 PAGE = lab.REPO / "docs/operating/kubernetes.md"
 ASK = "kubectl exec dui-manager-0 -- /dui"
@@ -62,6 +63,17 @@ class Reader:
             return not answer["changing"] and [voter["state"] for voter in of(answer)] == ["alive"] * count
         return {voter["name"]: voter["id"] for voter in of(self.wait(f"{count} managers vote", "managers", vote))}
 
+    def proof_is(self, state):
+        """Waits for this state of the adoption. No secret that a worker mounts may have what only managers get."""
+        self.wait(f"the proof is {state}", "keys", lambda answer: holdings.proof_in(json.dumps(answer)) == state)
+        files = "kubectl get secret {} --output go-template='{{{{range .data}}}}{{{{base64decode . | println}}}}{{{{end}}}}'"
+        token = self.cluster.sh("""kubectl get secret dui -o go-template='{{index .data "admin.token" | base64decode}}'""")
+        held = []
+        for kind in "statefulset/dui-manager", "deployment/dui-worker":
+            names = self.cluster.sh(f"kubectl get {kind} --output jsonpath={{..secretName}}").split()
+            held.append(holdings.among("\n".join(self.cluster.sh(files.format(name)) for name in names), token))
+        self.show.must(held == [holdings.BOTH, set()], "only managers mount the admin token and the private half")
+
     def replace(self, *numbers):
         """Deletes these managers with their volumes."""
         self.type(f"kubectl delete pvc {' '.join(f'data-dui-manager-{number}' for number in numbers)} --wait=false",
@@ -69,26 +81,39 @@ class Reader:
 
 
 def main(show):
-    lab.need("docker", "apt-get install docker.io")
+    need_image()
     if os.getuid() != 0:
         raise lab.CannotRun("a Kubernetes host needs root")
-    with kube.Cluster(lab.binary()) as cluster:
+    with contextlib.ExitStack() as ends:
+        old = release.image(f"dui-release-{os.getpid()}", ends.callback)
+        cluster = ends.enter_context(kube.Cluster(lab.binary()))
         show.say(f"     {cluster.sh('kubelet --version')}; its API server stores everything in dui")
         reader = Reader(show, cluster)
-        for section in (install, upgrade, scale, change_key, lose_node, lose_quorum, uninstall, without_helm):
+        for section in (install, add_client, upgrade, scale, change_key, lose_node, lose_quorum, uninstall, without_helm):
             section(reader)
+        adopt(reader, old)
         show.must(not reader.unread, "every block of commands has run"
                   + lab.listed([f"line {block.line}" for block in reader.unread]))
 
 
 def install(reader):
-    build, *commands = reader.commands("helm install")
-    # The host has no compiler for Rust.
-    subprocess.run(build, shell=True, cwd=lab.REPO, check=True, capture_output=True)
+    # The first command builds the image. This machine has done that.
+    _, *commands = reader.commands("helm install")
     reader.cluster.load(commands[0].split()[2])
     reader.type(*commands)
     reader.members(5)
     reader.type(f"{ASK} put kept yes --consistent")
+    reader.proof_is("demanded")
+
+
+def add_client(reader):
+    reader.type(*reader.commands("--name programs"))
+    ask = "kubectl exec deployment/dui-worker --"
+    put = 'dui put by programs --consistent --token-file programs.token --addr "$(kubectl get pods --output ' \
+          'jsonpath={.items[0].status.podIP} --selector app.kubernetes.io/component=worker)"'
+    reader.cluster.until(put)
+    reader.show.must(reader.cluster.tries(f"{ask} /dui get by --consistent")[0], "a worker serves only with a token")
+    reader.type("kubectl delete secret programs")
 
 
 def upgrade(reader):
@@ -112,7 +137,7 @@ def scale(reader):
 
 
 def change_key(reader):
-    *first, patch, ask = reader.commands("kubectl patch secret")
+    *first, patch, ask = reader.commands("dui keys generate >> keys")
     reader.type(*first)
     used = []
     for step, edit in (("add", "true"), ("swap", "tac keys >edited; mv edited keys"), ("remove", "sed -i 2d keys")):
@@ -149,12 +174,44 @@ def uninstall(reader):
 
 
 def without_helm(reader):
-    reader.type(*reader.commands("kubectl apply"))
+    reader.type(*reader.commands("--out admin.token"))
     reader.members(5)
     reader.voters(3)
+    reader.proof_is("demanded")
     plain = next(block for block in blocks(PAGE) if "kind: Deployment" in block.lines)
     reader.cluster.sh("kubectl apply --filename -", "\n".join(plain.lines).encode())
     reader.type("kubectl rollout status deployment/small", "kubectl exec deployment/small -- /dui leader")
+    reader.type("kubectl delete deployment/small service/small", "kubectl delete --filename deploy/kubernetes")
+
+
+def adopt(reader, old):
+    """Installs the release, first with its chart and then with its manifests. Upgrades each installation."""
+    cluster = reader.cluster
+    cluster.load(old)
+    cluster.machine.copy(release.files(), "/root/release")
+    cluster.sh(f"docker tag {old} registry.example/dui:old; docker push registry.example/dui:old; "
+               "sed --in-place 's|image: dui:.*|image: registry.example/dui:old|' release/kubernetes/*.yaml")
+    installations = {
+        "secrets.demandProof": ["helm install dui release/helm/dui --set image.repository=registry.example/dui,image.tag=old"],
+        "--optional": ["kubectl create secret generic dui --from-file=cluster.key,tokens,admin.token",
+                       "kubectl apply --filename release/kubernetes"],
+    }
+    for text, commands in installations.items():
+        reader.type("helm uninstall dui --ignore-not-found", "kubectl delete pvc,secret --all", "rm -f managers.*")
+        cluster.until("kubectl get pods --output name", lambda names: not names)
+        reader.type(*commands)
+        reader.members(5)
+        before = reader.voters(3)
+        reader.type(f"{ASK} put kept yes --consistent")
+        for command in reader.commands(text):
+            if "/dui keys" in command:
+                reader.type("kubectl rollout status statefulset/dui-manager", "kubectl rollout status deployment/dui-worker")
+                reader.proof_is("optional")
+                cluster.until(command, lambda said: "it is safe to demand the proof" in said)
+            reader.type(command.replace("=TAG", "=0.2.0"))
+        reader.proof_is("demanded")
+        reader.show.must((reader.voters(3), cluster.sh(f"{ASK} get kept --consistent")) == (before, "yes"),
+                         "after the adoption, the cluster has the same voters and entries")
 
 
 if __name__ == "__main__":

@@ -72,9 +72,10 @@ def take_over(show, what, containers, runs, end):
 
 def with_compose(show):
     cluster = Project(show)
+    cluster.create_secrets("programs")
     changes = {"services": dict.fromkeys(["nightly", "worker", "web"], {"image": IMAGE}),
                "networks": {"cluster": {"external": True, "name": f"{cluster.name}_default"}},
-               "secrets": {"token": {"file": str(show.dir / "secrets/admin.token")}}}
+               "secrets": {"token": {"file": str(show.dir / "secrets/programs.token")}}}
     (show.dir / "programs.yaml").write_text(json.dumps(changes))
     compose = [*COMPOSE, "--project-name", IMAGE, "--file", FILES / "compose.yaml", "--file", show.dir / "programs.yaml"]
 
@@ -120,7 +121,12 @@ def with_kubernetes(show, cluster):
                    f"docker.io/library/{name}")
     cluster.sh("""dui keys generate --out cluster.key
         dui token generate --role admin --name admin --out admin.token >tokens
-        kubectl create secret generic dui --from-file=cluster.key --from-file=tokens --from-file=admin.token
+        dui token generate --role write --name programs --out programs.token >>tokens
+        dui keys generate --managers --out managers.key
+        dui keys public managers.key --out managers.pub
+        kubectl create secret generic dui --from-file=cluster.key,tokens,managers.key,admin.token
+        kubectl create secret generic dui-workers --from-file=cluster.key,tokens,managers.pub
+        kubectl create secret generic programs --from-file=token=programs.token
         kubectl apply --filename deploy/kubernetes --filename deploy/programs/kubernetes.yaml""")
     cluster.until("kubectl exec dui-manager-0 -- /dui leader")
     leader = take_over(show, "Kubernetes, web", pods("web"), serves, delete).removeprefix("pod/")

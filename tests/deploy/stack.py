@@ -19,6 +19,7 @@ import subprocess
 import time
 import unittest
 
+from tests.deploy import holdings, release
 from tests.harness import containers, lab, net, stops
 from tests.harness.containers import docker
 
@@ -37,6 +38,9 @@ def setUpModule():
 class Story(unittest.TestCase):
     """Prepares the variables and the secrets of a stack."""
 
+    SECRETS = {"key": "cluster.key", "tokens": "tokens", "admin": "admin.token",
+               "private": "managers.key", "public": "managers.pub"}
+
     def setUp(self):
         self.stage = lab.Stage("stack", BINARY)
         self.addCleanup(shutil.rmtree, self.stage.dir, ignore_errors=True)
@@ -46,6 +50,7 @@ class Story(unittest.TestCase):
             "DUI_IMAGE": NAME, "DUI_STACK": NAME, "DUI_NETWORK": NAME, "DUI_SUBNET": self.subnet,
             "DUI_KEY_SECRET": f"{NAME}-key", "DUI_TOKENS_SECRET": f"{NAME}-tokens",
             "DUI_ADMIN_SECRET": f"{NAME}-admin", "DUI_LOG_FORMAT": "json",
+            "DUI_MANAGERS_KEY_SECRET": f"{NAME}-private", "DUI_MANAGERS_PUB_SECRET": f"{NAME}-public",
         }
         os.environ.update(variables)
         for name in variables:
@@ -53,13 +58,19 @@ class Story(unittest.TestCase):
         self.addCleanup(lambda: subprocess.run([SCRIPTS / "remove-docker-stack.sh", "--all"], capture_output=True))
         # The watcher needs the secrets, too, so they are made here and not by the script.
         net.sh(REPO / "deploy/create-secrets.sh", self.stage.dir / "secrets")
-        for name, file in ("key", "cluster.key"), ("tokens", "tokens"), ("admin", "admin.token"):
+        for name, file in self.SECRETS.items():
             docker("secret", "create", f"{NAME}-{name}", self.stage.dir / "secrets" / file)
+        self.token = (self.stage.dir / "secrets/admin.token").read_text().strip()
 
     def tasks(self, service):
         """The running containers of a service."""
         return docker("ps", "--quiet", "--no-trunc", "--filter",
                       f"label=com.docker.swarm.service.name={NAME}_{service}").split()
+
+    def only_the_manager_has_its_secrets(self):
+        [manager], [worker] = self.tasks("manager"), self.tasks("worker")
+        self.assertEqual([holdings.of(one, self.token) for one in (manager, worker)], [holdings.BOTH, set()])
+        net.wait_for("all demand the proof", lambda: holdings.proof(manager) == "demanded", 30)
 
 
 class Stack(Story):
@@ -68,6 +79,7 @@ class Stack(Story):
         container = docker(
             "run", "--detach", "--network", NAME, "--env", f"DUI_BIND={self.subnet}", "--env", "DUI_NAME=watcher",
             "--env", "DUI_ROLE=worker", "--env", "DUI_DISCOVERY=dns:tasks.dui", "--env", "DUI_LOG_FORMAT=json",
+            "--env", "DUI_MANAGERS_KEY_FILE=/secrets/managers.pub",
             "--env", "DUI_KEY_FILE=/secrets/cluster.key", "--volume", f"{self.stage.dir}/secrets:/secrets:ro", NAME)
         self.addCleanup(lambda: subprocess.run(["docker", "rm", "--force", container], capture_output=True))
         return containers.Found(self.stage, [container])
@@ -101,6 +113,7 @@ class Stack(Story):
             return town.wait("the manager leads", lambda: containers.cluster_led(self.tasks("manager")))
         before = town.wait("the watcher sees both", alive)
         led = cluster_led()
+        self.only_the_manager_has_its_secrets()
 
         # The manager's volume is in use until it has stopped.
         for change in ["update", "--force"], ["rollback"]:
@@ -118,6 +131,8 @@ class Stack(Story):
         again = town.wait("the watcher sees both once more", alive)
         self.assertEqual(again[manager], before[manager])
         self.assertEqual(cluster_led(), led, "the same cluster")
+        self.assertRegex(docker("exec", *self.tasks("worker"), "/dui", "leave", "--wait"), "^left")
+        town.wait("the watcher sees the worker leave", lambda: self.members(town)[worker][1] == "left")
 
         net.sh(SCRIPTS / "remove-docker-stack.sh")
         town.wait("the watcher sees them leave again",
@@ -140,7 +155,7 @@ class Tasks(stops.Site):
     def __init__(self, story):
         super().__init__(["manager", "worker"])
         self.story, self.voters, self.addresses = story, 1, ["dui:7777"]
-        self.token = (story.stage.dir / "secrets/admin.token").read_text().strip()
+        self.token = story.token
 
     def start_all(self, places):
         net.sh(SCRIPTS / "create-docker-stack.sh", containers.swarm_node())
@@ -230,7 +245,8 @@ class Operations(Story):
         new = docker("run", "--rm", "--network", "none", NAME, "keys", "generate") + "\n"
         second, third, broken = self.image(2), self.image(3), self.image(4, 'ENTRYPOINT ["/dui", "no"]')
         # From now on, the scripts must read these names from the stack.
-        for name in "DUI_IMAGE", "DUI_KEY_SECRET", "DUI_TOKENS_SECRET", "DUI_ADMIN_SECRET":
+        for name in "DUI_IMAGE", "DUI_KEY_SECRET", "DUI_TOKENS_SECRET", "DUI_ADMIN_SECRET", \
+                    "DUI_MANAGERS_KEY_SECRET", "DUI_MANAGERS_PUB_SECRET":
             del os.environ[name]
 
         def deploy(image, *variables):
@@ -248,14 +264,53 @@ class Operations(Story):
             net.sh(*site.command(site.running["manager"]), "keys")
         docker("secret", "rm", f"{NAME}-key", f"{NAME}-key-2", f"{NAME}-key-3")
         deploy(third, f"DUI_IMAGE={third}")
-        self.assertEqual(containers.cluster_led([node.container for node in site.members()]), cluster)
+        self.assertEqual(containers.cluster_led([node.container for node in site.members()], self.token), cluster)
         self.assertEqual(watcher.events("member_failed"), [])
 
         for variables, remedy in (["DUI_KEY_SECRET=missing"], "there is no secret 'missing'"), \
+                                 (["DUI_MANAGERS_KEY_SECRET=missing"], "there is no secret 'missing'"), \
                                  ([f"DUI_IMAGE={broken}"], "docker service rollback"), ([], "docker service rollback"):
             with self.assertRaisesRegex(lab.CannotRun, remedy):
                 net.sh("env", *variables, SCRIPTS / "create-docker-stack.sh")
         docker("rm", "--force", watcher.container)
+        net.sh(SCRIPTS / "remove-docker-stack.sh", "--all")
+        self.assertEqual(docker("secret", "ls", "--quiet"), "")
+
+    def test_a_stack_of_the_release_adopts_the_managers_key_and_demands_it_only_when_told(self):
+        def deploy(*arguments, **variables):
+            given = [f"{name}={value}" for name, value in variables.items()]
+            net.sh("env", *given, SCRIPTS / "create-docker-stack.sh", *arguments)
+            return self.tasks("manager")[0]
+
+        def proof_is(state):
+            net.wait_for(f"the proof is {state}", lambda: holdings.proof(*self.tasks("manager")) == state, 30)
+            ask = containers.in_container(*self.tasks("worker"), self.token)
+            self.assertEqual(net.sh(*ask, "get", "--consistent", "colour").strip(), "blue")
+
+        old = release.image(f"{NAME}:release")
+        net.sh("env", f"DUI_IMAGE={old}", release.files() / "swarm/create-docker-stack.sh", containers.swarm_node())
+        running = net.wait_for("the manager runs", lambda: self.tasks("manager"), 30)
+        docker("exec", *running, "/dui", "put", "--consistent", "colour", "blue")
+        cluster = containers.cluster_led(running)
+        with self.assertRaisesRegex(lab.CannotRun, "could cut off running nodes"):
+            deploy()
+        docker("secret", "rm", f"{NAME}-private", f"{NAME}-public")
+        del os.environ["DUI_MANAGERS_KEY_SECRET"], os.environ["DUI_MANAGERS_PUB_SECRET"]
+        with self.assertRaisesRegex(lab.CannotRun, "cannot make a managers' key"):
+            deploy(DUI_IMAGE=old)
+        with self.assertRaisesRegex(lab.CannotRun, "not safe"):
+            deploy("--demand-proof")
+        self.assertEqual(self.tasks("manager"), running)
+
+        adopting = deploy()
+        proof_is("optional")
+        self.assertEqual(deploy(), adopting, "another run changes nothing")
+        demanding = deploy("--demand-proof")
+        proof_is("demanded")
+        self.assertEqual(deploy(), demanding, "another run keeps the demand")
+        self.only_the_manager_has_its_secrets()
+        self.assertEqual(containers.cluster_led([demanding]), cluster)
+        self.assertNotIn("_optional", docker("secret", "ls"))
         net.sh(SCRIPTS / "remove-docker-stack.sh", "--all")
         self.assertEqual(docker("secret", "ls", "--quiet"), "")
 

@@ -2,23 +2,21 @@
 
     python3 -m tests.deploy.systemd BINARY [TEST…]
 
-A node in another container watches what becomes of the service. The last story stops the
-services of several machines, and needs Go for its clients.
+A node in another container watches what becomes of the service. The last stories stop and
+upgrade the services of several machines, and need Go for their clients.
 """
 
 import json
 import os
-import pathlib
 import shutil
 import time
 import unittest
 
-from tests.deploy import machines
-from tests.harness import containers, lab, net, stops
+from tests.deploy import holdings, machines, release
+from tests.harness import containers, lab, managers_key, net, stops
 from tests.harness.containers import docker
 from tests.harness.nodes import Node
 
-REPO = pathlib.Path(__file__).resolve().parents[2]
 IMAGE = f"dui-systemd-{os.getpid()}"
 MACHINE = f"{IMAGE}-machine"
 SYSTEMD = ["--tmpfs", "/run", "--tmpfs", "/run/lock", "--tmpfs", "/tmp", "--env", "container=docker",
@@ -34,7 +32,7 @@ def setUpModule():
     unittest.addModuleCleanup(docker, "image", "rm", "--force", MACHINE)
 
 
-def installed(test, town, *flags):
+def installed(test, town, *flags, binary=None, deploy=containers.DEPLOY):
     """Starts a machine in the network of a town. Does what the Debian package does, and what an
     administrator does with the key.
     """
@@ -42,8 +40,8 @@ def installed(test, town, *flags):
     test.addCleanup(machine.end)
     wait_for_boot(machine)
     files = {
-        BINARY: "/usr/bin/dui", REPO / "deploy/systemd/dui.service": "/etc/systemd/system/dui.service",
-        REPO / "deploy/systemd/dui.sysusers": "/usr/lib/sysusers.d/dui.conf", town.key: "/etc/dui/cluster.key",
+        binary or BINARY: "/usr/bin/dui", deploy / "systemd/dui.service": "/etc/systemd/system/dui.service",
+        deploy / "systemd/dui.sysusers": "/usr/lib/sysusers.d/dui.conf", town.key: "/etc/dui/cluster.key",
     }
     machine.sh("mkdir", "-p", "/etc/dui", "/usr/lib/sysusers.d")
     for source, target in files.items():
@@ -147,7 +145,7 @@ class Service(Story):
 
 
 class Services(stops.Site):
-    """Three managers and a worker, each the service of its own machine."""
+    """Three managers and a worker, each the service of its own machine. `old` selects the files of a release."""
 
     # The log and the exit code must outlive the machine, so they go to a directory of the host.
     OUTPUT = """
@@ -159,27 +157,45 @@ class Services(stops.Site):
     """
     image = IMAGE
 
-    def __init__(self, story):
+    def __init__(self, story, **old):
         super().__init__(["ann", "bo", "cy", "worker"])
         self.story, self.stage, self.network = story, story.stage, story.town.network
         self.tokens, clients = self.stage.tokens()
         self.token = clients["admin"].read_text().strip()
         self.addresses = [f"{place}:7777" for place in self.places]
+        self.old, self.private = old, managers_key.generate(BINARY)
         self.machines = dict(zip(self.places, containers.together(self.install, self.places)))
-        self.outsiders.append(story.town.start("--env", "DUI_ROLE=worker"))
+        if not old:
+            public = managers_key.write(self.stage.dir / "managers.pub", managers_key.public(BINARY, self.private))
+            public.chmod(0o644)
+            self.outsiders.append(story.town.start("--env", "DUI_ROLE=worker", "--volume", f"{public}:/managers.pub:ro",
+                                                   "--env", "DUI_MANAGERS_KEY_FILE=/managers.pub"))
 
     def install(self, place):
         (self.stage.dir / place).mkdir()
         machine = installed(self.story, self.story.town, "--network-alias", place,
-                            "--volume", f"{self.stage.dir / place}:/out")
+                            "--volume", f"{self.stage.dir / place}:/out", **self.old)
         role = 'role = "worker"' if place == "worker" else "expect = 3"
         configure(self.stage, machine, f'name = "{place}"\n{role}\nbind = "auto"\nlog-format = "json"\n'
                                        'key-file = "/etc/dui/cluster.key"\ntoken-file = "/etc/dui/tokens"\n')
         configure(self.stage, machine, self.tokens.read_text(), "/etc/dui/tokens")
         machine.sh("mkdir", "/etc/systemd/system/dui.service.d")
         configure(self.stage, machine, self.OUTPUT, "/etc/systemd/system/dui.service.d/output.conf")
+        if not self.old:
+            self.add_key(place, machine, self.private)
         machine.sh("systemctl", "enable", "dui")
         return machine
+
+    def add_key(self, place, machine, private):
+        """Installs the half of the managers' key that this machine may have."""
+        path = "/etc/dui/managers.pub" if place == "worker" else "/etc/dui/managers.key"
+        configure(self.stage, machine, managers_key.public(BINARY, private) if place == "worker" else private, path)
+        machine.sh("sh", "-c", f"chown root:dui {path}; chmod 640 {path}")
+        machine.sh("sh", "-c", f"echo 'managers-key-file = \"{path}\"' >>/etc/dui/dui.toml")
+
+    def proof_is(self, state):
+        self.wait(f"the proof is {state}",
+                  lambda: holdings.proof_in(json.dumps(self.ask(self.running["ann"], "keys"))) == state)
 
     def start(self, place):
         machine, out = self.machines[place], self.stage.dir / place
@@ -197,7 +213,7 @@ class Services(stops.Site):
 
     def command(self, node):
         if node in self.outsiders:
-            return super().command(node)
+            return containers.in_container(node.container)
         return ["docker", "exec", "--env", f"DUI_TOKEN={self.token}", node.container, "dui"]
 
 
@@ -215,6 +231,47 @@ class Stops(Story):
         table.play(site, way("systemctl stop", lambda machine: docker("exec", machine, "systemctl", "stop", "dui")))
         table.play(site, way("machine shutdown", lambda machine: docker("stop", "-t", 30, machine)))
         self.assertEqual(table.wrong, [])
+
+
+class Keys(Story):
+    def test_a_worker_has_no_secret_of_the_managers_and_leaves_without_a_token(self):
+        site = Services(self)
+        site.fill()
+        site.proof_is("demanded")
+        held = [holdings.among(site.machines[place].sh("sh", "-c", "cat /etc/dui/*"), site.token)
+                for place in ("ann", "worker")]
+        self.assertEqual(held, [{"private half"}, set()])
+        machine, worker, asked = site.machines["worker"], site.running["worker"], time.time()
+        self.assertNotEqual(machine.tries("runuser", "--user", "nobody", "dui", "leave")[0], 0)
+        self.assertEqual(stops.verdicts(site.running["ann"], worker, asked), [])
+        self.assertRegex(machine.sh("dui", "leave", "--wait"), "^left")
+        site.wait("a manager sees it leave", lambda: stops.verdicts(site.running["ann"], worker, asked))
+
+    def test_services_of_the_release_adopt_the_managers_key_and_no_request_fails(self):
+        def upgrade(nodes):
+            [place] = (place for place, node in site.running.items() if node in nodes)
+            machine = site.machines[place]
+            site.add_key(place, machine, site.private + managers_key.OPTIONAL)
+            machine.sh("systemctl", "stop", "dui")
+            machine.copy(BINARY, "/usr/bin/dui")
+            machine.copy(containers.DEPLOY / "systemd/dui.service", "/etc/systemd/system/dui.service")
+            machine.sh("systemctl", "daemon-reload")
+            return [int(nodes[0].exit_file.read_text())]
+
+        site = Services(self, binary=release.binary(), deploy=release.files())
+        site.fill()
+        print()
+        voters, table = set(site.votes()), stops.Table(lambda line: print(line, flush=True))
+        way = stops.Way("upgrade", upgrade)
+        with table.clients(site, way, loaded=True):
+            for place in site.places:
+                table.stop(site, way, place, True, [site.running[place]])
+            site.proof_is("optional")
+            for machine in site.machines.values():
+                machine.sh("sh", "-c", "sed --in-place '/^proof optional$/d' /etc/dui/managers.*")
+            site.proof_is("demanded")
+            net.sh(*site.command(site.running["worker"]), "put", "--consistent", "colour", "blue")
+        self.assertEqual((table.wrong, set(site.votes())), ([], voters))
 
 
 if __name__ == "__main__":

@@ -2,11 +2,13 @@
 
 The image is the one that `make image` builds. During the roll, `load` makes requests with
 the Go client through all nodes, from a container of its own. A worker outside of the
-project tells when there was no leader. Such a worker also watches `down`.
+project tells when there was no leader. Such a worker also watches `down`. At the end, a
+project with the files and the image of a release is upgraded, and adopts the managers' key.
 
 DUI_COMPOSE selects the program, such as `docker compose`. The default is `docker-compose`.
 """
 
+import contextlib
 import datetime
 import json
 import os
@@ -14,6 +16,7 @@ import subprocess
 import threading
 import time
 
+from tests.deploy import holdings, release
 from tests.harness import lab, net, verdict
 from tests.harness.containers import (
     COMPOSE,
@@ -23,6 +26,7 @@ from tests.harness.containers import (
     cluster_led,
     docker,
     exit_codes,
+    in_container,
     need_image,
     outsider,
 )
@@ -49,6 +53,7 @@ def main(show):
         project.end()
     show.must(not project.left(), "`down --volumes` leaves no container, volume or network")
     downs(show)
+    upgrades(show)
 
 
 def starts(show, project):
@@ -97,8 +102,16 @@ def changes_key(show, project):
         town.wait(f"all nodes have read the keys of step {step}",
                   lambda: all(len(node.events("keys_changed")) >= step for node in town.live()))
         project.run("exec", "-T", "m1", "/dui", "keys")
+    file = show.dir / "secrets/managers.key"
+    old, new = file.read_text(), docker("run", "--rm", "--network", "none", "dui", "keys", "generate", "--managers") + "\n"
+    for step, keys in enumerate([old + new, new + old, new], 1):
+        file.write_text(keys)
+        public = net.sh("docker", "run", "--rm", "--interactive", "--network", "none", "dui", "keys", "public", stdin=keys)
+        file.with_suffix(".pub").write_text(public)
+        town.wait(f"all nodes have read the managers' keys of step {step}",
+                  lambda: all(len(node.events("managers_keys_changed")) >= step for node in town.live()))
     failed = [line for node in town.live() for line in node.events("member_failed")]
-    show.must(project.voters() and not failed, "the key is changed in three steps, and no node is seen as failed")
+    show.must(project.voters() and not failed, "each key is changed in three steps, and no node is seen as failed")
 
 
 def rolls(show, project):
@@ -107,7 +120,8 @@ def rolls(show, project):
     network = f"{project.name}_default"
     watcher = docker("run", "--detach", "--network", network, "--volume", f"{secrets}:/secrets:ro",
                      "--env", "DUI_JOIN=m1,m2,m3", "--env", "DUI_ROLE=worker",
-                     "--env", "DUI_KEY_FILE=/secrets/cluster.key", "dui")
+                     "--env", "DUI_KEY_FILE=/secrets/cluster.key",
+                     "--env", "DUI_MANAGERS_KEY_FILE=/secrets/managers.pub", "dui")
     token, load = (secrets / "admin.token").read_text().strip(), None
     try:
         net.wait_for("the watcher knows the leader", lambda: cluster_led([watcher]), 20)
@@ -149,6 +163,48 @@ def downs(show):
         for node in site.outsiders:
             subprocess.run(["docker", "rm", "--force", node.container], capture_output=True)
         subprocess.run(["docker", "network", "rm", network], capture_output=True)
+
+
+def upgrades(show):
+    """The steps of "Adopt the managers' key" in docs/operating/compose.md, under load."""
+    def is_refused(step, remedy):
+        before = project.containers()
+        try:
+            step()
+        except lab.CannotRun as refusal:
+            return remedy in str(refusal) and project.containers() == before
+        return False
+
+    with contextlib.ExitStack() as ends:
+        ends.callback(setattr, show, "dir", show.dir)
+        show.dir /= "upgrade"
+        show.dir.mkdir()
+        project = Project(show, release.image(f"dui-release-{os.getpid()}", ends.callback), files=release.files())
+        ends.callback(project.end)
+        town = project.up(2)
+        led = town.wait("all know the leader", lambda: cluster_led(town.containers))
+        voters = town.wait("all three vote", project.voters)
+        project.run("exec", "-T", "m1", "/dui", "put", "--consistent", "colour", "blue")
+        load = Load(f"{project.name}_default", RATE, Services.addresses, project.token)
+        ends.callback(load.remove)
+
+        project.use("dui")
+        show.must(is_refused(project.roll, "create-secrets.sh"), "without the new secrets, roll.sh stops no node")
+        project.create_secrets()
+        show.must(is_refused(project.demand_proof, "not safe"), "before the roll, the proof is not demanded")
+        project.roll()
+        [manager], workers = project.containers("m1"), project.containers("worker")
+        net.wait_for("all nodes have the key, and none demands the proof", lambda: holdings.proof(manager) == "optional")
+        project.demand_proof()
+        show.must(holdings.proof(manager) == "demanded", "after the upgrade, all nodes demand the proof")
+        done = load.end()
+        show.must(done["requests"] > 0 and done["failed"] == 0,
+                  f"{done['failed']} of {done['requests']} requests failed {done['first']}")
+        show.must([holdings.of(one, project.token) for one in (manager, *workers)] == [holdings.BOTH, set(), set()],
+                  "only managers hold the admin token and the private half")
+        colour = net.sh(*in_container(workers[0], project.token), "get", "--consistent", "colour").strip()
+        show.must((cluster_led(project.containers(), project.token), project.voters(), colour) == (led, voters, "blue"),
+                  "it is the same cluster, with the same voters and entries")
 
 
 class Services(Site):
@@ -194,5 +250,6 @@ if __name__ == "__main__":
         f"{SAMPLES} starts: all managers know the leader <= {LEADER_S} s after the last container has started",
         f"workers scale to {', '.join(map(str, SCALED))}, three times: the same managers vote",
         f"roll of 3 managers and {WORKERS} workers at {RATE} requests/s: none fails; no leader for <= {LEADERLESS_MS} ms",
-        "the key is changed without a restart; `down`, idle and loaded: exit code 0, only `left`, only connections fail",
+        "both keys are changed without a restart; `down`, idle and loaded: exit code 0, only `left`, only connections fail",
+        "a project of 8f292eb4 is upgraded and adopts the managers' key: no request fails",
     ])

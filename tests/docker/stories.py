@@ -22,6 +22,7 @@ import subprocess
 import time
 import unittest
 
+from tests.deploy import holdings
 from tests.harness import containers, lab, net
 from tests.harness.containers import docker, state
 
@@ -243,14 +244,25 @@ class Story(unittest.TestCase):
 
     def test_compose_stops_and_starts_the_same_cluster(self):
         project, town = self.compose(workers=1)
-        led = town.wait("all know the leader", lambda: containers.cluster_led(town.containers))
+        led = town.wait("all know the leader", lambda: containers.cluster_led(town.containers, project.token))
         project.run("stop")
         self.assertEqual([self.ended(container) for container in town.containers], [0] * 4)
         project.run("start")
-        again = town.wait("all know it again", lambda: containers.cluster_led(town.containers))
+        again = town.wait("all know it again", lambda: containers.cluster_led(town.containers, project.token))
         self.assertEqual(again, led)
         project.run("down", "--volumes")
         self.assertEqual(project.left(), [])
+
+    def test_a_worker_has_no_secret_of_the_managers_and_leaves_without_a_token(self):
+        project, town = self.compose(workers=1)
+        [manager], [worker] = project.containers("m1"), project.containers("worker")
+        self.assertEqual([holdings.of(one, project.token) for one in (manager, worker)], [holdings.BOTH, set()])
+        town.wait("all demand the proof", lambda: holdings.proof(manager) == "demanded")
+        with self.assertRaisesRegex(lab.CannotRun, "token"):
+            docker("exec", worker, "/dui", "members")
+        asked = time.time()
+        self.assertRegex(docker("exec", worker, "/dui", "leave", "--wait"), "^left")
+        town.last("member_left", town.nodes[worker], asked)
 
     def test_workers_are_scaled_and_the_managers_keep_their_votes(self):
         project, town = self.compose(workers=0)
@@ -288,8 +300,11 @@ class Story(unittest.TestCase):
 
     def test_a_program_runs_in_one_container_and_after_that_in_the_next(self):
         project, town = self.compose(workers=0)
-        town.wait("all know the leader", lambda: containers.cluster_led(town.containers))
-        token = (self.stage.dir / "secrets/admin.token").read_text().strip()
+        town.wait("all know the leader", lambda: containers.cluster_led(town.containers, project.token))
+        project.create_secrets("programs")
+        token = (self.stage.dir / "secrets/programs.token").read_text().strip()
+        for container in town.containers:
+            town.wait("the node knows the new token", lambda one=container: containers.cluster_led([one], token))
         # The same command as in deploy/programs. The image has no program except dui itself.
         program = ["elect", "web", "--", "/dui", "run", "--bind", "127.0.0.1", "--log-format", "json"]
         started = []
@@ -311,14 +326,15 @@ class Story(unittest.TestCase):
 
     def test_roll_replaces_every_container_and_keeps_the_managers(self):
         project, town = self.compose(workers=2)
-        led = town.wait("all know the leader", lambda: containers.cluster_led(town.containers))
+        led = town.wait("all know the leader", lambda: containers.cluster_led(town.containers, project.token))
         before = town.wait("all three vote", project.voters)
         project.roll()
         now = project.containers()
         self.assertEqual(len(now), 5)
         self.assertFalse(set(now) & set(town.containers), "each container is a new one")
         self.assertEqual(net.wait_for("all three vote", project.voters, 30), before)
-        net.wait_for("all know the leader of the same cluster", lambda: containers.cluster_led(now) == led, 15)
+        net.wait_for("all know the leader of the same cluster",
+                     lambda: containers.cluster_led(now, project.token) == led, 15)
 
 
 def screen(master):

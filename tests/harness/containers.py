@@ -16,6 +16,7 @@ import functools
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import subprocess
@@ -29,6 +30,7 @@ from tests.harness.nodes import FellShort, Node
 
 # The user of the image. Only this user may read the key.
 USER = 65532
+DEPLOY = lab.REPO / "deploy"
 # This label marks the Swarm of a run. So if the run is killed, the next run can end its Swarm.
 SWARM_LABEL = "dui.test"
 # With this option, Docker itself answers if the name of a removed container is looked up.
@@ -132,29 +134,39 @@ class Found(Town):
 
 class Project:
     """The project of deploy/docker/compose.yaml, with new secrets. If `network` is the name of a
-    network, the project uses it, and does not create one.
+    network, the project uses it, and does not create one. `files` can be those of a release.
     """
 
-    def __init__(self, show, image="dui", network=None):
+    def __init__(self, show, image="dui", network=None, files=DEPLOY):
         lab.need(COMPOSE[0], "install docker-compose, or set DUI_COMPOSE")
         self.show, self.name = show, f"dui-{os.getpid()}-{time.monotonic_ns()}"
-        self.environment = {**os.environ, "DUI_IMAGE": image}
-        self._call(lab.REPO / "deploy/create-secrets.sh", show.dir / "secrets")
         json_logs = {"environment": {"DUI_LOG_FORMAT": "json"}}
         changes = {"services": dict.fromkeys(["m1", "m2", "m3", "worker"], json_logs)}
         if network:
             changes["networks"] = {"default": {"external": True, "name": network}}
-        changed = show.dir / f"{self.name}.yaml"
-        changed.write_text(json.dumps(changes))
-        self.arguments = ["--project-directory", show.dir, "--project-name", self.name,
-                          "--file", lab.REPO / "deploy/docker/compose.yaml", "--file", changed]
+        (show.dir / f"{self.name}.yaml").write_text(json.dumps(changes))
+        self.use(image, files)
+        self.create_secrets()
+        self.token = (show.dir / "secrets/admin.token").read_text().strip()
+
+    def use(self, image, files=DEPLOY):
+        """Selects the image and the files for all later commands."""
+        self.files, self.environment = files, {**os.environ, "DUI_IMAGE": image}
+        self.arguments = ["--project-directory", self.show.dir, "--project-name", self.name,
+                          "--file", files / "docker/compose.yaml", "--file", self.show.dir / f"{self.name}.yaml"]
+
+    def create_secrets(self, *clients):
+        return self._call(self.files / "create-secrets.sh", self.show.dir / "secrets", *clients)
+
+    def demand_proof(self):
+        return self._call(self.files / "demand-proof.sh", self.show.dir / "secrets", *self.containers("m1"))
 
     def run(self, *arguments):
         """Runs Compose, and returns its output. An error is an exception."""
         return self._call(*COMPOSE, *self.arguments, *arguments)
 
     def roll(self):
-        return self._call(lab.REPO / "deploy/docker/roll.sh", *self.arguments)
+        return self._call(self.files / "docker/roll.sh", *self.arguments)
 
     def up(self, workers):
         """Starts the managers and this number of workers. Returns all containers."""
@@ -205,8 +217,8 @@ def begin_stories() -> str:
     return binary
 
 
-def build(binary, image):
-    """Builds the image with a static binary, from the real Dockerfile."""
+def build(binary, image, files=DEPLOY):
+    """Builds the image from the real Dockerfile. A dynamic binary, such as that of a release, gets its libraries."""
     lab.need("docker", "install docker.io, or Docker Engine from https://docs.docker.com/engine/install/")
     engine = subprocess.run(["docker", "info"], capture_output=True, text=True)
     if engine.returncode != 0:
@@ -215,7 +227,15 @@ def build(binary, image):
         shutil.copy(binary, pathlib.Path(context) / "dui")
         for directory in "data", "licenses":
             (pathlib.Path(context) / directory).mkdir()
-        docker("build", "--quiet", "--tag", image, "--file", lab.REPO / "deploy/docker/Dockerfile", context)
+        docker("build", "--quiet", "--tag", image, "--file", files / "docker/Dockerfile", context)
+    linked = subprocess.run(["ldd", binary], capture_output=True, text=True).stdout
+    if libraries := re.findall(r"\s(/\S+) \(0x", linked):
+        with tempfile.TemporaryDirectory() as context:
+            for library in libraries:
+                shutil.copy(library, context)
+            copies = "".join(f"COPY {pathlib.Path(library).name} {library}\n" for library in libraries)
+            pathlib.Path(context, "Dockerfile").write_text(f"FROM {image}\n{copies}")
+            docker("build", "--quiet", "--tag", image, context)
 
 
 def need_image():
@@ -267,7 +287,9 @@ def outsider(stage, image, network, name, settings):
     """Starts a node that belongs to no project or stack, but has the secrets of the stage.
     `settings` has its variables. The caller removes the container.
     """
+    half = "pub" if settings.get("DUI_ROLE") == "worker" else "key"
     settings = {"DUI_NAME": name, "DUI_LOG_FORMAT": "json", "DUI_KEY_FILE": "/secrets/cluster.key",
+                "DUI_MANAGERS_KEY_FILE": f"/secrets/managers.{half}",
                 "DUI_TOKEN_FILE": "/secrets/admin.token", **settings}
     variables = [flag for variable, value in settings.items() for flag in ("--env", f"{variable}={value}")]
     return ContainerNode(stage, docker(
@@ -296,11 +318,16 @@ def together(function, items):
         return list(threads.map(function, items))
 
 
-def cluster_led(containers):
+def in_container(container, token=None):
+    """The beginning of a command that runs `dui` in a container. A worker has no token of its own."""
+    return ["docker", "exec", *(["--env", f"DUI_TOKEN={token}"] if token else []), container, "/dui"]
+
+
+def cluster_led(containers, token=None):
     """The id of the cluster, if all these containers report the same leader."""
     told = []
     for container in containers:
-        command = ["docker", "exec", container, "/dui", "leader", "--json"]
+        command = [*in_container(container, token), "leader", "--json"]
         asked = subprocess.run(command, capture_output=True, text=True)
         told.append(json.loads(asked.stdout) if asked.returncode == 0 else {})
     clusters = {leader.get("cluster_id") for leader in told}

@@ -16,7 +16,7 @@ import time
 import typing
 
 from tests.harness import lab
-from tests.harness.containers import Load, together
+from tests.harness.containers import Load, in_container, together
 from tests.harness.nodes import FellShort
 
 PARTS = "leader", "follower", "worker"
@@ -108,7 +108,7 @@ class Site:
 
     def command(self, node):
         """The beginning of a command that runs `dui` beside this node."""
-        return ["docker", "exec", node.container, "/dui"]
+        return in_container(node.container, self.token)
 
     def ask(self, node, *command):
         """The answer of a node to a command. It is empty if the node does not answer."""

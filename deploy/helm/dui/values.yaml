@@ -12,11 +12,20 @@ image:
 cluster: dui
 
 secrets:
-  # The name of a secret with the files cluster.key, tokens and admin.token. If
-  # this is empty, the first installation creates a secret. Upgrades and `helm
-  # uninstall` keep it. If a tool such as Argo CD renders the chart without the
-  # cluster, set a name here. Otherwise the tool would create a new key each time.
+  # The name of the managers' secret, with the files cluster.key, tokens,
+  # managers.key and admin.token. If this is empty, the chart creates the secrets.
+  # Upgrades and `helm uninstall` keep them. If a tool such as Argo CD renders the
+  # chart without the cluster, set a name here. Otherwise the tool would create
+  # new keys each time.
   existing: ""
+  # Only with `existing`: the name of the workers' secret, with the files
+  # cluster.key, tokens and managers.pub. If this is empty, the cluster has no
+  # managers' key, and workers get the managers' secret.
+  workers: ""
+  # Only without `existing`: the last step when a running cluster adopts the
+  # managers' key. Set it when `dui keys` says that it is safe. A new cluster
+  # always demands the proof.
+  demandProof: false
 
 # Managers vote, and elect a leader.
 managers:

@@ -26,6 +26,23 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 {{ .Values.secrets.existing | default (include "dui.name" .) }}
 {{- end -}}
 
+{{/* Empty if the cluster has no managers' key. */}}
+{{- define "dui.workersSecret" -}}
+{{- $secrets := .Values.secrets -}}
+{{- if not $secrets.existing -}}
+{{- if $secrets.workers -}}
+{{- fail "secrets.workers needs secrets.existing, because both secrets must have the same keys. Set both, or neither" -}}
+{{- end -}}
+{{ include "dui.name" . }}-workers
+{{- else if $secrets.demandProof -}}
+{{- fail "secrets.demandProof cannot change secrets.existing. Unset it, and delete the line \"proof optional\" in your secrets" -}}
+{{- else if eq $secrets.existing ($secrets.workers | default "") -}}
+{{- fail "secrets.workers must differ from secrets.existing. Give workers a secret without managers.key and admin.token" -}}
+{{- else -}}
+{{ $secrets.workers | default "" }}
+{{- end -}}
+{{- end -}}
+
 {{/*
 The pod of a node. There are three arguments: `root` is the context of the chart, `role` is
 manager or worker, and `of` has the values of this role.
@@ -54,6 +71,8 @@ they may already store more. That includes a release that runs without a quota.
 {{- $running := lookup "apps/v1" "StatefulSet" $root.Release.Namespace (printf "%v-manager" (include "dui.name" $root)) -}}
 {{- $isUnlimited := and $running (not (contains "DUI_QUOTA_BYTES" (toYaml $running))) -}}
 {{- $isDefault := and (eq .role "manager") $managers.persistence.enabled (eq $managers.persistence.size "1Gi") (not $settings.DUI_QUOTA_BYTES) (not $isUnlimited) -}}
+{{- $workersSecret := include "dui.workersSecret" $root -}}
+{{- $isLimited := and (eq .role "worker") $workersSecret -}}
 {{- $resources := .of.resources | default (dict) -}}
 {{- $requests := $resources.requests | default (dict) -}}
 {{- $hasOwnMemory := or $resources.limits (not (eq (printf "%v" $requests.memory) "64Mi")) $settings.DUI_SHARED_MEMORY $settings.DUI_TOMBSTONE_MEMORY $settings.DUI_REQUEST_MEMORY -}}
@@ -102,8 +121,6 @@ spec:
     - name: dui
       image: {{ include "dui.image" $root }}
       imagePullPolicy: {{ $root.Values.image.pullPolicy }}
-      # The flag is for the node. The variable DUI_TOKEN_FILE below is for
-      # commands in the container, such as `dui members`.
       args: ["run", "--token-file", "/secrets/tokens"]
       env:
         - name: DUI_NAME
@@ -124,8 +141,15 @@ spec:
           value: dns:{{ include "dui.name" $root }}-nodes
         - name: DUI_KEY_FILE
           value: /secrets/cluster.key
+        {{- if $workersSecret }}
+        - name: DUI_MANAGERS_KEY_FILE
+          value: /secrets/managers.{{ if $isLimited }}pub{{ else }}key{{ end }}
+        {{- end }}
+        {{- if not $isLimited }}
+        # This is for commands in the container, such as `dui members`. The node uses the flag --token-file.
         - name: DUI_TOKEN_FILE
           value: /secrets/admin.token
+        {{- end }}
         - name: DUI_DRAIN
           value: {{ $stop.drain }}s
         - name: DUI_LEAVE_TIMEOUT
@@ -196,6 +220,6 @@ spec:
   volumes:
     - name: secrets
       secret:
-        secretName: {{ include "dui.secret" $root }}
+        secretName: {{ if $isLimited }}{{ $workersSecret }}{{ else }}{{ include "dui.secret" $root }}{{ end }}
         defaultMode: 0440
 {{- end -}}

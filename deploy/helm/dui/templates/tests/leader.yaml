@@ -1,4 +1,5 @@
-# For `helm test`: the client service must answer, and its node must know a leader.
+# For `helm test`: the first manager must answer under its name, and know a leader.
+# The client service also leads to workers, which must not see the admin token.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -21,7 +22,7 @@ spec:
     - name: leader
       image: {{ include "dui.image" . }}
       imagePullPolicy: {{ .Values.image.pullPolicy }}
-      args: ["leader", "--addr", "http://{{ include "dui.name" . }}:{{ .Values.service.port }}", "--token-file", "/secrets/admin.token"]
+      args: ["leader", "--addr", "http://{{ include "dui.name" . }}-manager-0.{{ include "dui.name" . }}-nodes:7777", "--token-file", "/secrets/admin.token"]
       securityContext:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
@@ -33,4 +34,5 @@ spec:
     - name: secrets
       secret:
         secretName: {{ include "dui.secret" . }}
+        items: [{key: admin.token, path: admin.token}]
         defaultMode: 0440
