@@ -19,8 +19,7 @@ PACKAGE = "go.etcd.io/etcd/tests/e2e"
 DEBIANS_SKIP = '\tt.Skip("Debian-disabled: Curl using gnutls")\n'
 # Tests with these names do not run.
 OUTSIDE = {
-    r"^Test(CtlV3|V3Curl)?(Auth(?!ority)|User|Role)": "administer users and roles, and dui has tokens",
-    r"Member(Add|Remove|Update|Replace)|AddingMember|Issue6361|ProxyAutoSync":
+    r"Member(Add|Remove|Update|Replace)|AddingMember|Issue6361|ProxyAutoSync|AuthRecoverFromSnapshot":
         "change members through etcd's API",
     r"V2": "use API v2",
     r"^Test(Etcd(?!TLSVersion|Corrupt)|Grpcproxy|(Bootstrap|FailoverOn)Defrag|ServerJson|ConnectionReject|Authority)":
@@ -49,8 +48,8 @@ DIFFERENCES = {
 FAIL_ON_ETCD = {"TestV3CurlTxn", "TestV3CurlMaintenanceHash", "TestV3CurlProclaimMissiongLeaderKeyNoTLS",
                 "TestV3CurlResignMissiongLeaderKeyNoTLS"}
 # These tests have limits on times, and need the processors for themselves.
-ALONE = r"WatchDelay|MaxStreams.*Medium"
-TESTS = 154
+ALONE = r"WatchDelay|MaxStreams.*Medium|CertCNWithWithConcurrent"
+TESTS = 220
 # The cases that need etcd's failpoints or an older release of etcd.
 SKIPS_MAX = 24
 
