@@ -1,4 +1,4 @@
-"""dui and etcd 3.5 give the same answers to 100,000 random requests.
+"""dui and etcd 3.5 give the same answers to 100,000 random requests, and to 50,000 more with users and roles.
 
 Each seed begins with new stores. `python3 -m tests.etcd.many_answers --seed N` repeats one.
 """
@@ -7,32 +7,39 @@ import argparse
 import collections
 import random
 
-from tests.etcd import random_requests, twins
+from tests.etcd import random_requests, random_users, twins
 from tests.harness import lab, peers, verdict
 
-SEEDS, STEPS = 40, 2_500
+SEEDS = 40
+# The clients, with their steps for each seed.
+RUNS = {"without users": (random_requests.Client, 2_500), "with users": (random_users.Client, 1_250)}
 
 
 def main(show, seeds):
     peers.etcd()
     show.binary = lab.binary()
     lab.enter_namespace()
+    for name, (kind, steps) in RUNS.items():
+        compare(show, name, kind, steps, seeds)
+
+
+def compare(show, name, kind, steps, seeds):
     outcomes = collections.Counter()
     for seed in seeds:
         with twins.Twins(show.binary) as pair:
-            client = random_requests.Client(pair, seed)
+            client = kind(pair, seed)
             difference = ""
             try:
-                client.run(STEPS)
+                client.run(steps)
             except AssertionError as found:
                 difference = str(found) or f"seed {seed}: an assertion has failed"
-            same = f"seed {seed}: the same answers in {STEPS:,} steps, up to revision {client.revision:,}"
-            show.must(not difference, difference or same)
+            same = f"seed {seed}: the same answers in {steps:,} steps, up to revision {client.revision:,}"
+            show.must(not difference, f"{name}, {difference or same}")
         outcomes += client.outcomes
-    for name, count in outcomes.most_common():
-        show.say(f"     {count:7,} {name}")
-    lacking = random_requests.lacking(outcomes)
-    show.must(not lacking, f"each method has answered, and the usual errors have occurred{lab.listed(lacking)}")
+    for outcome, count in outcomes.most_common():
+        show.say(f"     {count:7,} {outcome}")
+    lacking = kind.lacking(outcomes)
+    show.must(not lacking, f"{name}: each method has answered, and the usual errors have occurred{lab.listed(lacking)}")
 
 
 if __name__ == "__main__":
@@ -42,4 +49,5 @@ if __name__ == "__main__":
     if chosen:
         verdict.trial("--seed leaves out seeds")
     verdict.run("many-answers", lambda show: main(show, chosen or random.sample(range(10**9), SEEDS)), namespace=False,
-                limits=[f"no difference in {SEEDS} runs of {STEPS:,} steps"])
+                limits=[f"no difference in {SEEDS} runs of {steps:,} steps {name}"
+                        for name, (_, steps) in RUNS.items()])

@@ -7,7 +7,7 @@ import base64
 import json
 
 # The fields of each message, numbered from 1. A field is NAME for a number, NAME:TYPE, or - for an unused number.
-# The type `!` is bytes, `?` is a boolean, and `*` in front of a type repeats it.
+# The type `!` is bytes, `$` is text, `?` is a boolean, and `*` in front of a type repeats it.
 FIELDS = {
     "Header": "cluster_id member_id revision raft_term",
     "Entry": "key:! create_revision mod_revision version value:! lease",
@@ -48,6 +48,25 @@ FIELDS = {
     "Watch": "create_request:Create cancel_request:Cancel progress_request:Empty",
     "Watched": "header:Header watch_id created:? canceled:? compact_revision cancel_reason:! fragment:? - - - "
                "events:*Event",
+    "Enabled": "header:Header enabled:? authRevision",
+    "Login": "name:$ password:$",
+    "LoggedIn": "header:Header token:$",
+    "Options": "no_password:?",
+    "NewUser": "name:$ password:$ options:Options",
+    "NewPassword": "name:$ password:$ hashedPassword:$",
+    "Name": "name:$",
+    "Role": "role:$",
+    "GrantRole": "user:$ role:$",
+    "RevokeRole": "name:$ role:$",
+    "Permission": "permType key:! range_end:!",
+    "GrantPermission": "name:$ perm:Permission",
+    "RevokePermission": "role:$ key:! range_end:!",
+    "Users": "header:Header users:*$",
+    "Roles": "header:Header roles:*$",
+    "Permissions": "header:Header perm:*Permission",
+    "Alarm": "action memberID alarm",
+    "Move": "targetID",
+    "Hashed": "header:Header hash compact_revision",
 }
 # For each path of the JSON gateway: the method of gRPC, its request and its response.
 METHODS = {
@@ -69,6 +88,33 @@ METHODS = {
     "election/leader": ("/v3electionpb.Election/Leader", "Leader", "Led"),
     "watch": ("/etcdserverpb.Watch/Watch", "Watch", "Watched"),
 }
+AUTH_METHODS = {f"auth/{path}": (f"/etcdserverpb.Auth/{method}", *forms) for path, (method, *forms) in {
+    "enable": ("AuthEnable", "Empty", "Done"),
+    "disable": ("AuthDisable", "Empty", "Done"),
+    "status": ("AuthStatus", "Empty", "Enabled"),
+    "authenticate": ("Authenticate", "Login", "LoggedIn"),
+    "user/add": ("UserAdd", "NewUser", "Done"),
+    "user/get": ("UserGet", "Name", "Roles"),
+    "user/list": ("UserList", "Empty", "Users"),
+    "user/delete": ("UserDelete", "Name", "Done"),
+    "user/changepw": ("UserChangePassword", "NewPassword", "Done"),
+    "user/grant": ("UserGrantRole", "GrantRole", "Done"),
+    "user/revoke": ("UserRevokeRole", "RevokeRole", "Done"),
+    "role/add": ("RoleAdd", "Name", "Done"),
+    "role/get": ("RoleGet", "Role", "Permissions"),
+    "role/list": ("RoleList", "Empty", "Roles"),
+    "role/delete": ("RoleDelete", "Role", "Done"),
+    "role/grant": ("RoleGrantPermission", "GrantPermission", "Done"),
+    "role/revoke": ("RoleRevokePermission", "RevokePermission", "Done"),
+}.items()}
+# The answers of these differ between any two stores. Tests ask only who may call them.
+MAINTENANCE_METHODS = {
+    "maintenance/alarm": ("/etcdserverpb.Maintenance/Alarm", "Alarm", "Done"),
+    "maintenance/hash": ("/etcdserverpb.Maintenance/Hash", "Empty", "Hashed"),
+    "maintenance/hashkv": ("/etcdserverpb.Maintenance/HashKV", "Empty", "Hashed"),
+    "maintenance/transfer-leadership": ("/etcdserverpb.Maintenance/MoveLeader", "Move", "Done"),
+}
+ALL_METHODS = METHODS | AUTH_METHODS | MAINTENANCE_METHODS
 BY_NUMBER = {message: {number: field.partition(":")[::2] for number, field in enumerate(fields.split(), 1)
                        if field != "-"} for message, fields in FIELDS.items()}
 BY_NAME = {message: {name: (number, kind) for number, (name, kind) in fields.items()}
@@ -88,7 +134,9 @@ def encode(message, fields):
             if isinstance(value, int):
                 octets += varint(number << 3 | VARINT) + varint(value)
             else:
-                inner = value if isinstance(value, bytes) else encode(kind.lstrip("*"), value)
+                inner = value.encode() if isinstance(value, str) else value
+                if isinstance(inner, dict):
+                    inner = encode(kind.lstrip("*"), inner)
                 octets += varint(number << 3 | LENGTH) + varint(len(inner)) + inner
     return octets
 
@@ -101,11 +149,13 @@ def decode(message, octets):
         value = read_varint(rest)
         if tag & 7 == LENGTH:
             value = bytes(next(rest) for _ in range(value))
-            if not kind.endswith("!"):
+            if kind.endswith("$"):
+                value = value.decode()
+            elif not kind.endswith("!"):
                 value = decode(kind.lstrip("*"), value)
         if kind.startswith("*"):
             fields.setdefault(name, []).append(value)
-        elif value not in (0, b""):
+        elif value not in (0, b"", ""):
             fields[name] = bool(value) if kind == "?" else value
     return fields
 

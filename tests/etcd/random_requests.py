@@ -30,6 +30,9 @@ EXPECTED = ("events", "compacted watches", "etcdserver: duplicate key given in t
 class Client:
     """`outcomes` counts the paths that had an answer, the texts of errors, and the events."""
 
+    # A run must have seen these outcomes to prove anything.
+    NEEDED = (*sorted(messages.METHODS.keys() - {"watch"}), *EXPECTED)
+
     def __init__(self, pair, seed):
         self.pair, self.seed, self.random = pair, seed, random.Random(seed)
         self.revision, self.compacted = 1, -1
@@ -222,7 +225,6 @@ class Client:
             self.outcomes["events"] += sum(len(events) for events in seen if isinstance(events, list))
             self.outcomes["compacted watches"] += sum("compact_revision" in response for response in seen)
 
-
-def lacking(outcomes):
-    """What a run has never seen, although it must to prove anything."""
-    return [name for name in (*messages.METHODS.keys() - {"watch"}, *EXPECTED) if not outcomes[name]]
+    @classmethod
+    def lacking(cls, outcomes):
+        return [name for name in cls.NEEDED if not outcomes[name]]

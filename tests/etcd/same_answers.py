@@ -3,14 +3,20 @@
 `make soak SOAK=many-answers` sends more of them.
 """
 
+import contextlib
+import json
+import shutil
+import tempfile
 import unittest
 import unittest.mock
 
-from tests.etcd import random_requests, twins
-from tests.harness import net, peers, story
+from tests.etcd import random_requests, random_users, twins
+from tests.etcd.random_users import ALL, DENIED, ENDED, NO_LOGIN, READ, READ_WRITE, ROOT, WRITE
+from tests.harness import lab, net, nodes, peers, stores, story
 
-SEED, STEPS = 1, 1_200
-ALL = {"key": b"\0", "range_end": b"\0"}
+SEED, STEPS, STEPS_WITH_USERS = 1, 1_200, 700
+PASSWORD = "secret"
+OWN = {"key": b"ann/", "range_end": b"ann0"}
 COMPACTED = {"code": 11, "message": "etcdserver: mvcc: required revision has been compacted"}
 TOO_MANY = {"code": 3, "message": "etcdserver: too many operations in txn request"}
 
@@ -20,8 +26,8 @@ def setUpModule():
     story.setUpModule()
 
 
-def put(key):
-    return {"request_put": {"key": key}}
+def put(key, **fields):
+    return {"request_put": {"key": key, **fields}}
 
 
 def nested(txns, puts):
@@ -34,7 +40,13 @@ class Random(unittest.TestCase):
         with twins.Twins(story.binary()) as pair:
             client = random_requests.Client(pair, SEED)
             client.run(STEPS)
-        self.assertEqual(random_requests.lacking(client.outcomes), [])
+        self.assertEqual(client.lacking(client.outcomes), [])
+
+    def test_requests_of_several_users(self):
+        with twins.Twins(story.binary()) as pair:
+            client = random_users.Client(pair, SEED)
+            client.run(STEPS_WITH_USERS)
+        self.assertEqual(client.lacking(client.outcomes), [])
 
 
 class Fixed(unittest.TestCase):
@@ -171,6 +183,234 @@ class Fixed(unittest.TestCase):
         txn["failure"] = txn["success"]
         self.assertEqual(self.pair.dui.by_grpc("kv/txn", txn), TOO_MANY)
         self.assertIn("succeeded", self.pair.etcd.by_grpc("kv/txn", txn))
+
+
+def add_user(pair, name, *permissions):
+    """The user gets a role of the same name."""
+    for path, request in (("user/add", {"name": name, "password": PASSWORD}), ("role/add", {"name": name}),
+                          ("user/grant", {"user": name, "role": name}),
+                          *(("role/grant", {"name": name, "perm": permission}) for permission in permissions)):
+        assert "header" in pair.by_grpc(f"auth/{path}", request)
+
+
+def log_in(pair, name):
+    assert "token" in pair.by_grpc("auth/authenticate", {"name": name, "password": PASSWORD})
+
+
+class Users(unittest.TestCase):
+    """Auth is enabled, and the tests act as root. Ann has a prefix, and may write one more key. Bo may read all."""
+
+    @classmethod
+    def setUpClass(cls):
+        cls.pair = cls.enterClassContext(twins.Twins(story.binary()))
+        add_user(cls.pair, ROOT)
+        add_user(cls.pair, "ann", OWN | {"permType": READ_WRITE}, {"key": b"inbox", "permType": WRITE})
+        add_user(cls.pair, "bo", ALL | {"permType": READ})
+        cls.pair.by_grpc("auth/enable", {})
+        for name in ROOT, "ann", "bo":
+            log_in(cls.pair, name)
+        cls.enterClassContext(cls.pair.acting_as(ROOT))
+
+    def only_dui_refuses(self, user, path, request, refusal=DENIED):
+        """Afterwards root repeats the request at dui, so that both stores have the same state again."""
+        with self.pair.acting_as(user):
+            ours, theirs = (side.by_grpc(path, request) for side in self.pair.sides)
+        if "header" not in ours:
+            self.assertIn("header", self.pair.dui.by_grpc(path, request), path)
+        self.assertEqual(ours, refusal, path)
+        self.assertIn("header", theirs, path)
+
+    def both_serve(self, user, path, request):
+        with self.pair.acting_as(user):
+            self.assertIn("header", self.pair.by_grpc(path, request), path)
+
+    def grant(self, lease, *keys):
+        self.pair.by_grpc("lease/grant", {"ID": lease, "TTL": 3_600})
+        self.addCleanup(self.pair.by_grpc, "lease/revoke", {"ID": lease})
+        for key in keys:
+            self.pair.by_grpc("kv/put", {"key": key, "lease": lease})
+
+    def test_a_token_ends_with_the_password_with_the_user_and_with_auth(self):
+        def disable_and_enable():
+            for path in "auth/disable", "auth/enable":
+                self.pair.by_grpc(path, {})
+            for name in ROOT, "ann", "bo":
+                log_in(self.pair, name)
+
+        def delete_and_add():
+            self.pair.by_grpc("auth/user/delete", {"name": "cy"})
+            self.pair.by_grpc("auth/user/add", same)
+
+        same = {"name": "cy", "password": PASSWORD}
+        self.pair.by_grpc("auth/user/add", same)
+        for end in lambda: self.pair.by_grpc("auth/user/changepw", same), delete_and_add, disable_and_enable:
+            log_in(self.pair, "cy")
+            self.both_serve("cy", "auth/user/get", {"name": "cy"})
+            end()
+            with self.pair.acting_as("cy"):
+                self.assertEqual(self.pair.by_grpc("auth/user/get", {"name": "cy"}), ENDED)
+
+    def test_kept_difference_a_token_holds_whenever_its_user_has_the_hash_of_its_login(self):
+        change = {"name": "di", "hashedPassword": random_users.HASH}
+        self.pair.by_grpc("auth/user/add", {"name": "di", "password": PASSWORD})
+        self.pair.by_grpc("auth/user/changepw", change)
+        self.both_serve(None, "auth/authenticate", {"name": "di", "password": random_users.HASHED})
+        for request, holds in (change, True), ({"name": "di", "password": PASSWORD}, False), (change, True):
+            self.pair.by_grpc("auth/user/changepw", request)
+            with self.pair.acting_as("di"):
+                ours, theirs = (side.by_grpc("auth/user/get", {"name": "di"}) for side in self.pair.sides)
+            self.assertEqual(("header" in ours, theirs), (holds, ENDED))
+
+    def test_kept_difference_a_nested_txn_is_checked(self):
+        self.both_serve("ann", "kv/txn", {"success": [{"request_txn": {"success": [put(b"ann/1")]}}]})
+        for inner in ({"success": [put(b"other")]}, {"failure": [{"request_range": ALL}]},
+                      {"compare": [{"key": b"other"}]}):
+            self.only_dui_refuses("ann", "kv/txn", {"success": [{"request_txn": inner}]})
+
+    def test_kept_difference_prev_kv_of_a_put_in_a_txn_needs_the_right_to_read(self):
+        self.both_serve("ann", "kv/txn", {"success": [put(b"inbox"), put(b"ann/1", prev_kv=True)]})
+        self.only_dui_refuses("ann", "kv/txn", {"success": [put(b"inbox", prev_kv=True)]})
+
+    def test_kept_difference_the_lease_of_a_put_in_a_txn_needs_the_right_to_write_its_keys(self):
+        self.grant(1, b"inbox")
+        self.grant(2, b"other")
+        self.both_serve("ann", "kv/txn", {"success": [put(b"ann/1", lease=1)]})
+        self.only_dui_refuses("ann", "kv/txn", {"success": [put(b"ann/1", lease=2)]})
+        self.only_dui_refuses("ann", "lock/lock", {"name": b"ann/lock", "lease": 2}, DENIED | {"code": 2})
+
+    def test_kept_difference_a_renewal_needs_the_right_to_write_the_keys_of_the_lease(self):
+        self.grant(1, b"inbox")
+        self.both_serve("ann", "lease/keepalive", {"ID": 1})
+        self.only_dui_refuses("bo", "lease/keepalive", {"ID": 1})
+
+    def test_kept_difference_a_compaction_needs_the_right_to_write_all_keys(self):
+        for user, refusal in ("ann", DENIED), ("bo", DENIED), (None, NO_LOGIN):
+            revision = self.pair.by_grpc("kv/put", {"key": b"other"})["header"]["revision"]
+            self.only_dui_refuses(user, "kv/compaction", {"revision": revision}, refusal)
+
+    def test_kept_difference_a_user_with_limited_keys_sees_only_leases_whose_keys_it_may_read(self):
+        self.grant(1, b"ann/1")
+        self.grant(2, b"ann/2", b"inbox")
+        self.grant(3)
+        with self.pair.acting_as("ann"):
+            seen = [[lease["ID"] for lease in side.by_grpc("lease/leases", {})["leases"]] for side in self.pair.sides]
+        self.assertEqual(seen, [[1], [1, 2, 3]])
+
+    def test_kept_difference_leases_and_an_empty_txn_need_a_login(self):
+        self.only_dui_refuses(None, "kv/txn", {}, NO_LOGIN)
+        self.only_dui_refuses(None, "lease/grant", {"ID": 9, "TTL": 3_600}, NO_LOGIN)
+        for path, request in ("keepalive", {"ID": 9}), ("timetolive", {"ID": 9}), ("leases", {}), ("revoke", {"ID": 9}):
+            self.only_dui_refuses(None, f"lease/{path}", request, NO_LOGIN)
+
+    def test_kept_difference_alarms_and_a_move_of_the_leader_need_root(self):
+        activate, deactivate, no_space = 1, 2, 1
+        for action in activate, deactivate:
+            self.only_dui_refuses("bo", "maintenance/alarm", {"action": action, "alarm": no_space})
+        for side, refusal in zip(self.pair.sides, (DENIED, {}), strict=True):
+            move = {"targetID": int(stores.call(side.place, "maintenance/status")["leader"])}
+            with self.pair.acting_as("bo"):
+                self.assertEqual(side.by_grpc("maintenance/transfer-leadership", move), refusal)
+            self.assertNotIn("code", side.by_grpc("maintenance/transfer-leadership", move))
+
+    def test_kept_difference_a_hash_needs_the_right_to_read_all_keys_instead_of_root(self):
+        for path in "maintenance/hash", "maintenance/hashkv":
+            with self.pair.acting_as("ann"):
+                self.assertEqual(self.pair.dui.by_grpc(path, {}), DENIED)
+            with self.pair.acting_as("bo"):
+                self.assertIn("hash", self.pair.dui.by_grpc(path, {}))
+                self.assertEqual(self.pair.etcd.by_grpc(path, {}), {"code": 2, "message": "auth: permission denied"})
+
+    def test_kept_difference_a_watch_ends_with_its_right(self):
+        lent = {"key": b"lent"}
+        self.pair.by_grpc("auth/role/grant", {"name": "ann", "perm": lent | {"permType": READ}})
+        with self.pair.acting_as("ann"), self.pair.streams() as streams, self.pair.acting_as(ROOT):
+            for stream in streams:
+                refused = stream.create(key=b"other")
+                stream.create(**lent, watch_id=1)
+                stream.create(**OWN, watch_id=2)
+            self.pair.by_grpc("auth/role/revoke", {"role": "ann", **lent})
+            for key in b"lent", b"ann/1":
+                revision = self.pair.by_grpc("kv/put", {"key": key})["header"]["revision"]
+            for stream in streams:
+                stream.catch_up(revision)
+        ours, theirs = (stream.seen for stream in streams)
+        [_, end], [_, [event]] = ours[1], theirs[1]
+        self.assertEqual((end["canceled"], end["cancel_reason"]), (True, refused["cancel_reason"]))
+        self.assertEqual(event["kv"]["key"], b"lent")
+        self.assertEqual((ours[2], len(ours[2])), (theirs[2], 2))
+
+    def test_kept_difference_a_watch_without_an_end_needs_the_right_to_its_whole_range(self):
+        with self.pair.acting_as("ann"), self.pair.streams() as streams:
+            refused = ["canceled" in stream.create(key=b"ann/", range_end=b"\0") for stream in streams]
+        self.assertEqual(refused, [True, False])
+
+    def test_kept_difference_the_status_of_auth_needs_no_login(self):
+        status = self.pair.by_grpc("auth/status", {})
+        for user, refusal in (None, NO_LOGIN), ("ann", DENIED):
+            with self.pair.acting_as(user):
+                self.assertEqual([side.by_grpc("auth/status", {}) for side in self.pair.sides], [status, refusal])
+
+    def test_kept_difference_a_new_password_has_at_most_72_bytes(self):
+        longest = {"name": "long", "password": "ü" * 36}
+        too_long = longest | {"password": longest["password"] + "x"}
+        self.assertIn("72", self.pair.dui.by_grpc("auth/user/add", too_long)["message"])
+        self.both_serve(ROOT, "auth/user/add", longest)
+        self.assertIn("72", self.pair.dui.by_grpc("auth/user/changepw", too_long)["message"])
+        # A login ignores the rest. So a longer password from a release of etcd, which accepts one, still works.
+        self.both_serve(None, "auth/authenticate", too_long)
+
+    def test_kept_difference_a_range_has_one_permission_in_a_role(self):
+        self.pair.by_grpc("auth/role/add", {"name": "twice"})
+        for end, kind in (b"b", WRITE), (b"c", READ_WRITE), (b"c", WRITE):
+            permission = {"key": b"a", "range_end": end, "permType": kind}
+            self.pair.by_grpc("auth/role/grant", {"name": "twice", "perm": permission})
+        granted = [side.by_grpc("auth/role/get", {"role": "twice"})["perm"] for side in self.pair.sides]
+        self.assertEqual([[permission["permType"] for permission in each] for each in granted],
+                         [[WRITE, WRITE], [WRITE, READ_WRITE, WRITE]])
+
+
+class Tokens(unittest.TestCase):
+    def test_kept_difference_a_token_neither_grows_old_nor_expires(self):
+        """Of etcd's tokens, only a JWT does both."""
+        key = self.enterContext(tempfile.NamedTemporaryFile("w", buffering=1))
+        print(PASSWORD, file=key)
+        jwt = ("--auth-token", f"jwt,priv-key={key.name},sign-method=HS256,ttl=3s")
+        with twins.Twins(story.binary(), jwt) as pair, pair.acting_as(ROOT):
+            add_user(pair, ROOT)
+            pair.by_grpc("auth/enable", {})
+            log_in(pair, ROOT)
+            self.assertIn("header", pair.by_grpc("auth/role/add", {"name": "new"}))
+            self.assertIn("revision of auth store is old", pair.etcd.by_grpc("kv/range", ALL)["message"])
+            net.wait_for("etcd's token has expired", lambda: pair.etcd.by_grpc("kv/range", ALL) == ENDED)
+            self.assertIn("header", pair.dui.by_grpc("kv/range", ALL))
+
+    def test_kept_difference_a_token_file_counts_as_enabled_auth_and_its_admin_adds_users(self):
+        stage = lab.Stage("tokens", story.binary())
+        self.addCleanup(shutil.rmtree, stage.dir)
+        self.addCleanup(stage.end_processes)
+        file, tokens = stage.tokens()
+        [place] = stores.Dui(stage, 1, stage.dir / "dui", 20_000, ("--token-file", file)).places
+
+        def is_ready():
+            with contextlib.suppress(OSError):
+                return nodes.ask(stores.health(20_000), "GET", "/readyz")[0] == 200
+
+        def ask(path, request, token=""):
+            return json.loads(nodes.ask(place, "POST", f"/v3/{path}", json.dumps(request),
+                                        token and {"Authorization": token})[1])
+
+        def token_of(name, password):
+            return ask("auth/authenticate", {"name": name, "password": password})["token"]
+
+        net.wait_for("the node is ready", is_ready)
+        self.assertTrue(ask("auth/status", {})["enabled"])
+        admin, writer = (token_of(role, tokens[role].read_text().strip()) for role in ("admin", "write"))
+        root = {"name": ROOT, "password": PASSWORD}
+        self.assertEqual(ask("auth/user/add", root, writer)["code"], DENIED["code"])
+        for path, request in ("user/add", root), ("user/grant", {"user": ROOT, "role": ROOT}), ("enable", {}):
+            self.assertIn("header", ask(f"auth/{path}", request, admin), path)
+        for token in admin, writer, token_of(ROOT, PASSWORD):
+            self.assertIn("header", ask("kv/put", {"key": "YQ=="}, token))
 
 
 if __name__ == "__main__":

@@ -1,8 +1,9 @@
 """Twins: a new dui and a new etcd, which get the same requests and must give the same answers.
 
 An answer is the whole response, or the code and text of an error. What cannot be the same is taken out: the ids of
-cluster and member, the term, the time that has passed for a lease, and the order of leases and of their keys.
-So is the revision in two headers, where dui has one and etcd has 0: of a nested transaction, and of a compacted watch.
+cluster and member, the term, login tokens, the time that has passed for a lease, and the order of leases and of their
+keys. So is the revision in two headers, where dui has one and etcd has 0: of a nested transaction, and of a compacted
+watch.
 """
 
 import contextlib
@@ -28,6 +29,7 @@ IDENTITY = ("cluster_id", "member_id", "raft_term")
 # The watch id of a response for the whole stream, or for a watch that is refused.
 NO_WATCH = -1
 UNAVAILABLE = 14
+FAST_HASHES = ("--bcrypt-cost", 4)
 
 
 class Differ(AssertionError):
@@ -46,10 +48,11 @@ def grpc():
 
 
 class Side:
-    """A client of one store."""
+    """A client of one store. It sends the token of the last login of `user`, if there was one."""
 
     def __init__(self, place):
         self.began, self.shows_all_revisions = time.monotonic(), False
+        self.place, self.user, self.tokens = place, None, {}
         self.gateway = nodes.connection_to(place, PATIENCE_S)
         self.channel = grpc().insecure_channel(place, [("grpc.enable_http_proxy", 0)])
 
@@ -57,22 +60,35 @@ class Side:
         self.gateway.close()
         self.channel.close()
 
+    def login(self, header):
+        return {header: self.tokens[self.user]} if self.user in self.tokens else {}
+
+    def metadata(self):
+        return list(self.login("token").items())
+
     def by_grpc(self, path, request, **options):
-        method, asked, answered = messages.METHODS[path]
+        method, asked, answered = messages.ALL_METHODS[path]
         try:
-            response = self.channel.unary_unary(method)(messages.encode(asked, request), PATIENCE_S, **options)
+            response = self.channel.unary_unary(method)(messages.encode(asked, request), PATIENCE_S, self.metadata(),
+                                                        **options)
         except grpc().RpcError as error:
             return {"code": error.code().value[0], "message": error.details()}
-        return self.comparable(messages.decode(answered, response))
+        return self.keep_token(request, self.comparable(messages.decode(answered, response)))
 
     def by_json(self, path, request, headers=None):
         try:
-            self.gateway.request("POST", f"/v3/{path}", messages.to_json(request), headers or {})
+            self.gateway.request("POST", f"/v3/{path}", messages.to_json(request),
+                                 self.login("Authorization") | (headers or {}))
             response = self.gateway.getresponse()
-            return {"status": response.status, **self.comparable(json.loads(response.read()))}
+            return {"status": response.status, **self.keep_token(request, self.comparable(json.loads(response.read())))}
         except (OSError, ValueError, http.client.HTTPException) as error:
             self.gateway.close()
             return {"no answer": repr(error)}
+
+    def keep_token(self, request, answer):
+        if "token" in answer:
+            self.tokens[request["name"]], answer["token"] = answer["token"], "a token"
+        return answer
 
     def comparable(self, answer):
         if isinstance(answer, list):
@@ -107,7 +123,8 @@ class Stream:
     def __init__(self, side):
         self.side, self.seen, self.progress = side, {}, set()
         self.requests, self.responses = queue.SimpleQueue(), queue.SimpleQueue()
-        self.call = side.channel.stream_stream(messages.METHODS["watch"][0])(iter(self.requests.get, None))
+        method = side.channel.stream_stream(messages.METHODS["watch"][0])
+        self.call = method(iter(self.requests.get, None), metadata=side.metadata())
         threading.Thread(target=self._receive, daemon=True).start()
 
     def close(self):
@@ -180,16 +197,17 @@ def is_progress(response):
 class Twins(contextlib.ExitStack):
     """Both stores, with one member each. They end with the context."""
 
-    def __init__(self, binary):
+    def __init__(self, binary, etcd_flags=()):
         super().__init__()
-        self.binary = binary
+        self.binary, self.etcd_flags = binary, etcd_flags
 
     def __enter__(self):
         with contextlib.ExitStack() as ends:
             stage = lab.Stage("twins", self.binary)
             ends.callback(shutil.rmtree, stage.dir)
             ends.callback(stage.end_processes)
-            both = stores.Dui(stage, 1, stage.dir / "dui", 20_000), stores.Etcd(stage, 1, stage.dir / "etcd", 21_000)
+            both = (stores.Dui(stage, 1, stage.dir / "dui", 20_000),
+                    stores.Etcd(stage, 1, stage.dir / "etcd", 21_000, (*FAST_HASHES, *self.etcd_flags)))
             for store in both:
                 store.leader()
             self.sides = [ends.enter_context(contextlib.closing(Side(store.places[0]))) for store in both]
@@ -206,6 +224,16 @@ class Twins(contextlib.ExitStack):
     def by_json(self, path, request, headers=None):
         """Returns the answer of both."""
         return same(f"JSON {path}", request, *(side.by_json(path, request, headers) for side in self.sides))
+
+    @contextlib.contextmanager
+    def acting_as(self, user):
+        """Both clients send the token of this user. With None, they send no token."""
+        before = self.etcd.user
+        self.dui.user = self.etcd.user = user
+        try:
+            yield
+        finally:
+            self.dui.user = self.etcd.user = before
 
     @contextlib.contextmanager
     def streams(self):
