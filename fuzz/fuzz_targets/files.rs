@@ -1,12 +1,12 @@
 //! Files: fuzzes the parsers of token files and key files. Each parser must either accept
 //! the input, or return an error with a valid line number.
 //!
-//! The input is the text of a file. It is parsed twice: as a token file, and as a key file.
+//! The input is the text of a file. It is parsed as a token file, and as both kinds of key file.
 
 #![no_main]
 
 use dui_api::{Token, Tokens};
-use dui_core::Keyring;
+use dui_core::{Keyring, ManagersKeys};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|text: &str| {
@@ -15,6 +15,9 @@ fuzz_target!(|text: &str| {
         assert!(lines.contains(&bad.line), "{bad}");
     }
     if let Err((line, problem)) = Keyring::parse(text) {
+        assert!(lines.contains(&line), "line {line}: {problem}");
+    }
+    if let Err((line, problem)) = ManagersKeys::parse(text) {
         assert!(lines.contains(&line), "line {line}: {problem}");
     }
     for line in text.lines() {

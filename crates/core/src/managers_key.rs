@@ -10,7 +10,8 @@
 //! ```
 //!
 //! Any 32 bytes are a private half, so a public half under the wrong label would become a key that
-//! every worker knows. A checksum that depends on the label prevents this.
+//! every worker knows. A checksum that depends on the label prevents this. The encodings of RFC 8410
+//! also say which half they are, so they are accepted too: Helm can make no other.
 
 use std::fmt;
 use std::sync::Arc;
@@ -26,6 +27,14 @@ use crate::types::Role;
 
 const PRIVATE: &str = "private";
 const PUBLIC: &str = "public";
+/// What precedes the 32 bytes of each half in DER.
+const DER: [(&str, &[u8]); 2] = [
+    (
+        PRIVATE,
+        b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20",
+    ),
+    (PUBLIC, b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00"),
+];
 const REMEDY: &str = "make the managers' file with \"dui keys generate --managers\", and the \
                       workers' file with \"dui keys public\"";
 
@@ -259,22 +268,18 @@ impl Pair {
     fn parse(label: &str, text: &str) -> Result<Self, String> {
         let damaged = || "this key is damaged or incomplete: copy the file again".to_owned();
         let bytes = Zeroizing::new(STANDARD.decode(text).map_err(|_| damaged())?);
-        let (half, check) = bytes.split_first_chunk::<32>().ok_or_else(damaged)?;
-        match [PRIVATE, PUBLIC]
-            .into_iter()
-            .find(|it| check == checksum(it, half))
-        {
-            Some(found) if found != label => Err(format!(
+        let (found, half) = half_in(&bytes).ok_or_else(damaged)?;
+        if found != label {
+            return Err(format!(
                 "this is a {found} half, but its line begins with \"{label}\": {REMEDY}"
-            )),
-            Some(PRIVATE) => {
-                let private = Ed25519KeyPair::from_seed_unchecked(half).map_err(|_| damaged())?;
-                let public = private.public_key().as_ref().try_into();
-                Ok(Self::new(public.map_err(|_| damaged())?, Some(private)))
-            }
-            Some(_) => Ok(Self::new(*half, None)),
-            None => Err(damaged()),
+            ));
         }
+        if found == PUBLIC {
+            return Ok(Self::new(*half, None));
+        }
+        let private = Ed25519KeyPair::from_seed_unchecked(half).map_err(|_| damaged())?;
+        let public = private.public_key().as_ref().try_into();
+        Ok(Self::new(public.map_err(|_| damaged())?, Some(private)))
     }
 
     fn new(public: [u8; 32], private: Option<Ed25519KeyPair>) -> Self {
@@ -285,6 +290,16 @@ impl Pair {
             private: private.map(Arc::new),
         }
     }
+}
+
+/// Which half `bytes` encode, and that half.
+fn half_in(bytes: &[u8]) -> Option<(&'static str, &[u8; 32])> {
+    let (half, check) = bytes.split_first_chunk()?;
+    DER.into_iter().find_map(|(label, start)| {
+        let standard = bytes.strip_prefix(start).and_then(|it| it.try_into().ok());
+        let own = (check == checksum(label, half)).then_some(half);
+        Some((label, own.or(standard)?))
+    })
 }
 
 impl PartialEq for Pair {
@@ -349,6 +364,25 @@ mod tests {
             Statement::of_stream(&[7; 32], Side::Caller, NodeId(2)),
         ] {
             assert!(!worker.verifies(other, &signature));
+        }
+    }
+
+    #[test]
+    fn a_pair_from_openssl_or_helm_works_and_cannot_be_swapped() {
+        let private = "MC4CAQAwBQYDK2VwBCIEIMXp7whGnpEC4WMuzzzskmvvt1PJOAezrXdAdWBelZ4Q";
+        let public = "MCowBQYDK2VwAyEArUD1WUVOYpoRwgS8oj31btaVhKjzm23fzLCOvv0XrbE=";
+        let manager = keys(&format!("private {private}"));
+        assert_eq!(
+            keys(&format!("public {public}")),
+            keys(&manager.public_text())
+        );
+        for line in [format!("private {public}"), format!("public {private}")] {
+            assert!(
+                ManagersKeys::parse(&line)
+                    .unwrap_err()
+                    .1
+                    .contains("half, but")
+            );
         }
     }
 
