@@ -173,6 +173,41 @@ fn a_worker_at_the_address_of_a_dead_manager_does_not_supersede_it() {
 }
 
 #[test]
+fn a_signed_record_counts_although_the_thief_has_filled_all_claims() {
+    let mut town = town(1, &private(&[1]));
+    let bo = town.peer("bo").record().info;
+    let alive = |info| MemberRecord {
+        info,
+        state: MemberState::Alive,
+    };
+    for batch in 0..64 {
+        let mut packet = Packet::new(town.id("thief"));
+        packet.members.records.extend((0..20).map(|number| {
+            alive(MemberInfo {
+                id: NodeId(0xbad_0000 + batch * 20 + number),
+                role: Role::Worker,
+                ..bo.clone()
+            })
+        }));
+        thief::send(&mut town, "ann", &packet, None);
+    }
+    // Cy has moved to an address at which another member is still listed.
+    let cy = town.peer("cy").record().info;
+    let moved = MemberInfo {
+        incarnation: Incarnation(cy.incarnation.0 + 1),
+        address: bo.address,
+        ..cy
+    };
+    let mut packet = Packet::new(town.id("thief"));
+    packet.members.records.push(alive(moved.clone()));
+    let signature = thief::recorded(Signed::Member(&moved));
+    thief::send(&mut town, "ann", &packet, Some(signature));
+    let listed = town.peer("ann").member(moved.id).unwrap();
+    assert_eq!(listed.incarnation, moved.incarnation);
+    assert_eq!(town.belief("ann", "bo"), Some(MemberState::Alive));
+}
+
+#[test]
 fn the_proof_adds_no_idle_traffic_and_the_voters_see_a_crash_as_early() {
     let measure = |seed, keys: &ManagersKeys| {
         let mut town = town(seed, keys);

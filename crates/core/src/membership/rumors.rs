@@ -55,7 +55,7 @@ impl Membership {
             true => &self.retired_managers,
             false => &self.retired,
         };
-        let full = self.table.len() >= MEMBERS_MAX;
+        let full = self.table.len() >= MEMBERS_MAX && !signed;
         match self.table.get_mut(info.id) {
             Some(entry)
                 if info.incarnation < entry.info.incarnation && !self.bugs.has(Bug::OlderWins) =>
@@ -73,9 +73,14 @@ impl Membership {
         }
         if self.table.others_at(info.address, info.id).is_empty() {
             self.admit(now, info);
-        } else {
-            self.verify_claim(now, info, rng);
+            return Heard::News;
         }
+        // Any node can crowd out or answer a claim. So a signed record does not wait for one. Its
+        // manager then counts as live, and the claim can supersede only members that are not.
+        if signed {
+            self.admit(now, info.clone());
+        }
+        self.verify_claim(now, info, rng);
         Heard::News
     }
 

@@ -453,10 +453,14 @@ impl Join {
         remember(&mut self.departed, id);
     }
 
-    /// Remembers that another node has taken over the address of this member. The member is
-    /// then gone permanently.
+    /// Remembers that another node has taken over the address of this member, which is thus gone.
     pub fn handle_superseded(&mut self, id: NodeId) {
         remember(&mut self.superseded, id);
+    }
+
+    /// Takes back [`Self::handle_superseded`].
+    pub(crate) fn handle_alive(&mut self, id: NodeId) {
+        self.superseded.remove(&id);
     }
 
     /// Handles the removal of a member from the member list. If the member is a manager that failed

@@ -271,6 +271,9 @@ impl Manager {
                 self.handle_gone(member);
             }
             Event::MemberFailed(member) => self.handle_gone(member),
+            Event::MemberAlive(member) if member.role == Role::Manager => {
+                self.join.handle_alive(member.id);
+            }
             Event::MemberForgotten { member, reason } => match reason {
                 ForgetReason::Superseded => self.join.handle_superseded(member.id),
                 ForgetReason::Reaped => self.join.handle_reaped(member),
