@@ -1,16 +1,17 @@
-//! Migrator: adopts entries while the managers are upgraded. Only the newest binary knows how.
+//! Migrator: adopts entries and adds users while the managers are upgraded. Only the newest binary
+//! knows how.
 
 use std::sync::Arc;
 
-use dui_kv::{Adoption, Entry, KeyValue};
+use dui_kv::{Adoption, AuthChange, Entry, KeyValue, User};
 use dui_managers::version::ClusterVersion;
 
 use crate::world::{FOUNDERS, World};
 
-/// The longest pause between two adoptions, in ms.
+/// The longest pause between two changes, in ms.
 const EVERY_MS: u64 = 1_500;
 
-/// Sends adoptions until the trial is over. The comparison of the copies judges their effect.
+/// Sends such changes until the trial is over. The comparison of the copies judges their effect.
 pub(crate) async fn work(world: Arc<World>) {
     while !world.is_over() {
         world.wait(EVERY_MS).await;
@@ -27,10 +28,14 @@ pub(crate) async fn work(world: Arc<World>) {
             version: 1,
             ..KeyValue::default()
         }));
-        let is_adopted = leader.write(adoption.into_change()).await.is_ok();
-        let is_old = |id| world.binary(id) < ClusterVersion::ADOPTION;
-        if is_adopted && FOUNDERS.into_iter().any(is_old) {
-            let what = "an entry was adopted before all voters knew how".into();
+        let user = User::new(format!("user {revision}"), None);
+        let (change, needed) = match world.below(2) {
+            0 => (adoption.into_change(), ClusterVersion::ADOPTION),
+            _ => (AuthChange::AddUser(user).to_change(), ClusterVersion::USERS),
+        };
+        let is_done = leader.write(change).await.is_ok();
+        if is_done && FOUNDERS.into_iter().any(|id| world.binary(id) < needed) {
+            let what = format!("a change of version {needed} was made before all voters knew it");
             world.record().complain("versions", what);
         }
     }

@@ -10,6 +10,7 @@
 
 mod adoption;
 mod answers;
+mod auth;
 mod check;
 mod clock;
 mod error;
@@ -29,6 +30,10 @@ mod versions;
 mod watch;
 
 pub use adoption::{ADOPTED_REVISION_MAX, AdoptedLease, Adoption, Entry};
+pub use auth::{
+    AUTH_BYTES_MAX, Auth, AuthChange, AuthError, Grant, KeySet, Level, Membership, Permission,
+    PermissionType, ROLES_PER_USER_MAX, ROOT, Rights, Role, Span, User,
+};
 pub use clock::Clock;
 pub use error::Error;
 pub use keys::Keys;

@@ -22,8 +22,10 @@ impl ClusterVersion {
     pub const ANNOUNCED: Self = Self(3);
     /// The store [adopts](dui_kv::Adoption) entries with their revisions.
     pub const ADOPTION: Self = Self(4);
+    /// The store has [users and roles](dui_kv::Auth), and every manager enforces them.
+    pub const USERS: Self = Self(5);
     /// The newest version that this build knows.
-    pub const NEWEST: Self = Self::ADOPTION;
+    pub const NEWEST: Self = Self::USERS;
 }
 
 impl fmt::Display for ClusterVersion {
@@ -42,6 +44,9 @@ impl Command {
             | Command::Demote { .. } => (ClusterVersion::FIRST, "elections and views"),
             Command::Kv(command) if command.change.iter().any(|it| it.is_adoption()) => {
                 (ClusterVersion::ADOPTION, "migration with revisions")
+            }
+            Command::Kv(command) if command.change.iter().any(|it| it.is_auth()) => {
+                (ClusterVersion::USERS, "users and roles")
             }
             Command::Kv(_) => (ClusterVersion::ENTRIES, "consistent entries"),
         }

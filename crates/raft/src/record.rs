@@ -4,6 +4,7 @@
 //! and a follower stores the bytes that it has received.
 
 use bytes::Bytes;
+use dui_managers::state::Command;
 use dui_managers::version::ClusterVersion;
 use openraft::EntryPayload;
 
@@ -16,6 +17,8 @@ pub(crate) struct Record {
     pub(crate) id: LogId,
     /// The first cluster version that can read it.
     pub(crate) version: ClusterVersion,
+    /// Whether it changes users or roles.
+    pub(crate) is_auth: bool,
     pub(crate) bytes: Bytes,
 }
 
@@ -29,6 +32,10 @@ impl Record {
         Self {
             id: entry.log_id,
             version: version_of(entry),
+            is_auth: matches!(
+                &entry.payload,
+                EntryPayload::Normal(Command::Kv(it)) if it.change.iter().any(|it| it.is_auth())
+            ),
             bytes,
         }
     }

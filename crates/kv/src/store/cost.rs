@@ -7,7 +7,7 @@ use crate::txn;
 
 /// Copying this many bytes takes about as long as visiting one key.
 const BYTES_PER_KEY: usize = 4 << 10;
-/// The size of a small entry in an adoption.
+/// The size of a small entry in an adoption, and of a user.
 const ADOPTED_BYTES: usize = 64;
 
 impl Store {
@@ -25,6 +25,7 @@ impl Store {
                 put.value.len() / ADOPTED_BYTES + self.versions.history_len()
             }
             Change::Put(put) => self.cost_of_put(put),
+            Change::Delete(_) if change.is_auth() => self.auth.bytes() / ADOPTED_BYTES,
             Change::Delete(delete) => self.cost_of_delete(delete),
             Change::Txn(request) => {
                 let writes = txn::largest_sum(request, &|_| 0, &|operation| match operation {

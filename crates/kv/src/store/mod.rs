@@ -10,11 +10,15 @@ mod adopt;
 mod alarms;
 mod cost;
 mod due;
+mod permit;
 mod sizes;
 mod snapshot;
 
+use std::sync::Arc;
+
 use crate::adoption::Adoption;
 use crate::answers::Answers;
+use crate::auth::Auth;
 use crate::error::Error;
 use crate::keys::Keys;
 use crate::leases::Leases;
@@ -47,7 +51,7 @@ const VISITS_WITH_WRITES_MAX: usize = 250_000;
 /// memory usage of such a transaction.
 const VISITS_MAX: usize = 4_000_000;
 
-/// The consistent entries, their history, and the leases.
+/// The consistent entries, their history, the leases, and the users.
 ///
 /// A clone is very cheap, and is not affected by later writes to the original. So snapshots, long
 /// reads and watches use a clone, while writes continue.
@@ -64,6 +68,7 @@ pub struct Store {
     alarms: Sequence<AlarmMember>,
     /// Pairs of a timestamp in ms and the revision at that time.
     marks: Sequence<(u64, i64)>,
+    auth: Arc<Auth>,
 }
 
 /// A lease, and how much time it has left.
@@ -311,6 +316,10 @@ impl Store {
                 self.admit(item_bytes(put) as u64)?;
                 txn::check_put(&self.versions, &self.leases, put)?;
                 return Ok(txn::put(&mut self.versions, put));
+            }
+            Change::Delete(encoded) if change.is_auth() => {
+                self.administer(&encoded.range_end)?;
+                Body::Done
             }
             Change::Delete(delete) => return Ok(txn::delete(&mut self.versions, delete)),
             Change::Txn(request) => {

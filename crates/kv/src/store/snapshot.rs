@@ -14,6 +14,7 @@ use prost::encoding::message;
 
 use super::Store;
 use crate::answers::{Answer, Answers};
+use crate::auth::{Auth, Stored};
 use crate::leases::{Lease, Leases};
 use crate::record::{Place, Record};
 use crate::request::{AlarmMember, Settings};
@@ -103,6 +104,8 @@ struct Head {
     /// The alarms that clients have set, sorted.
     #[prost(message, repeated, tag = "9")]
     alarms: Vec<AlarmMember>,
+    #[prost(message, optional, tag = "10")]
+    auth: Option<Stored>,
 }
 
 impl Store {
@@ -131,6 +134,7 @@ impl Store {
             marks,
             answers: self.answers.all().len() as u64,
             alarms: self.alarms.iter_from(0).copied().collect(),
+            auth: self.auth.stored(),
         }
     }
 }
@@ -282,6 +286,7 @@ impl Loading {
             is_full: head.is_full,
             alarms: head.alarms.into_iter().collect(),
             marks: head.marks_ms.into_iter().zip(head.marks).collect(),
+            auth: head.auth.map(Auth::restored).unwrap_or_default().into(),
         })
     }
 }

@@ -103,7 +103,16 @@ impl Versions {
 
     /// The keys with this lease.
     pub(crate) fn leased(&self, lease: i64) -> impl Iterator<Item = &Record> {
-        let all = self.leased.iter_from(self.place_of_lease(lease, &[]));
+        self.leased_from(lease, &[])
+    }
+
+    /// The keys with this lease, from `key` on.
+    pub(crate) fn leased_from<'a>(
+        &'a self,
+        lease: i64,
+        key: &[u8],
+    ) -> impl Iterator<Item = &'a Record> + use<'a> {
+        let all = self.leased.iter_from(self.place_of_lease(lease, key));
         all.take_while(move |record| record.fields().lease == lease)
     }
 

@@ -110,6 +110,11 @@ impl Watches {
         }
     }
 
+    /// The keys of a watch.
+    pub fn keys(&self, id: u64) -> Option<Keys<'_>> {
+        self.all.get(&id).map(Watch::keys)
+    }
+
     // --- getters ---
 
     /// Whether a watch has something to read.

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod adoption;
+mod auth;
 mod encoding;
 mod model;
 mod once;

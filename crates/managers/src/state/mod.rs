@@ -213,8 +213,19 @@ impl State {
     pub fn of_entries(kv: dui_kv::Store) -> State {
         State {
             decision: Some(Decision::Created),
+            version: kv.auth().is_used().then_some(ClusterVersion::USERS),
             kv,
             ..State::default()
+        }
+    }
+
+    /// The state for a backup. Its reader cannot make the login tokens of the running cluster.
+    #[must_use]
+    pub fn without_secrets(self) -> State {
+        let auth = self.kv.auth().without_secret();
+        State {
+            kv: self.kv.with_auth(auth),
+            ..self
         }
     }
 

@@ -5,7 +5,7 @@
 //! wait for the disk, it passes a callback. The writer thread calls this callback when the change
 //! is durable.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::path::Path;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -65,6 +65,9 @@ struct State {
     /// Whether the commit index has changed after it was last queued for writing. The index is
     /// written with the next frame, so a commit needs no sync of its own.
     committed_changed: bool,
+    /// The indexes of the uncommitted records that change users. Their commit is written at once:
+    /// after a crash, a voter without a leader would otherwise judge clients by revoked rights.
+    auth_records: BTreeSet<u64>,
     /// Since when changes have waited without any progress of the disk.
     waiting_since: Option<Instant>,
     closing: bool,
@@ -189,6 +192,12 @@ impl Shared {
         let mut state = lock(&self.state);
         state.writable()?;
         state.committed_changed = true;
+        let is_committed = |index: &u64| committed.is_some_and(|id| *index <= id.index);
+        if state.auth_records.first().is_some_and(is_committed) {
+            state.auth_records.retain(|index| !is_committed(index));
+            state.last_frame();
+            self.wake_writer();
+        }
         let applied = state.held.apply(Change::Committed(committed), 0);
         self.changed.notify_waiters();
         applied.map(drop).map_err(refused)
@@ -244,6 +253,9 @@ impl Shared {
             let (is_record, length) = (matches!(change, Change::Append(..)), encoded.len());
             if let Change::Append(record, _) = &change {
                 self.format.raise(record.version);
+                if record.is_auth && self.durable {
+                    state.auth_records.insert(record.id.index);
+                }
             }
             purged::free(state.held.apply(change, length).map_err(refused)?);
             if self.durable {

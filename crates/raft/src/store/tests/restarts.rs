@@ -5,7 +5,9 @@
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_kv::AuthChange;
 use dui_managers::state::Command;
+use dui_managers::version::ClusterVersion;
 
 use super::cluster::{ALL, Cluster, until};
 use crate::group::{Group, GroupError};
@@ -125,6 +127,40 @@ async fn a_remaining_manager_has_every_record_of_its_log_even_without_a_known_ma
         // includes this record in the count `unknown`.
         assert!(applied < acknowledged && whole.unknown > 0, "{whole:?}");
     }
+}
+
+#[tokio::test]
+async fn a_change_of_users_is_in_force_after_a_crash_even_without_a_leader() {
+    let (cluster, leader) = Cluster::led().await;
+    let group = cluster.group(leader).unwrap();
+    let is_raised = || (group.version() == ClusterVersion::NEWEST).then_some(());
+    until("the version rises", is_raised).await;
+    cluster.settled().await;
+    let (syncs, change) = (
+        group.store_metrics().fsyncs.count(),
+        AuthChange::AddRole("shop".into()),
+    );
+    let change = Some(change.to_change());
+    let written = group.write(Command::Kv(dui_kv::Command { now_ms: 0, change }));
+    written.await.unwrap();
+    let is_synced = || (group.store_metrics().fsyncs.count() >= syncs + 2).then_some(());
+    until("the record and its commit are synced", is_synced).await;
+    for id in ALL {
+        cluster.kill(id).await;
+    }
+    cluster.start(leader).await;
+    let agreed = cluster.group(leader).unwrap().agreed();
+    let has_role = || {
+        agreed
+            .borrow()
+            .state
+            .kv()
+            .auth()
+            .role("shop")
+            .ok()
+            .map(drop)
+    };
+    until("the role is there", has_role).await;
 }
 
 #[tokio::test]
