@@ -123,6 +123,30 @@ async fn a_self_signed_certificate_is_its_own_authority_for_its_names_and_dates(
 }
 
 #[tokio::test]
+async fn a_client_may_show_the_self_signed_certificate_that_is_in_the_file_of_authorities() {
+    let ann = TestNode::start("ann", &[]).await;
+    let (ours, now) = (Authority::new("ours"), [2_000, 3_000]);
+    let [listed, twin, old] = [now, now, [2_000, 2_001]].map(|it| self_signed("ops", &[], it));
+    let (node, given) = (
+        ours.sign("ann", &HERE),
+        listed.certificate.clone() + &old.certificate,
+    );
+    let tls = Tls::new(
+        node.certificate.as_bytes(),
+        node.key.as_bytes(),
+        Some(given.as_bytes()),
+    );
+    ann.app.use_tls(tls.unwrap());
+    ann.app.require_tokens(Tokens::parse("read:ops:cert").ok());
+    let port = port_of(&ann.app).await;
+    for (shown, is_served) in [(listed, true), (twin, false), (old, false)] {
+        let client = client("localhost", port, &ours);
+        let client = client.with_certificate(shown.certificate.as_bytes(), shown.key.as_bytes());
+        assert_eq!(client.unwrap().this().await.is_ok(), is_served);
+    }
+}
+
+#[tokio::test]
 async fn a_certificate_that_is_not_valid_yet_is_refused_on_both_sides() {
     let ann = TestNode::start("ann", &[]).await;
     let app = App::new(ann.node.handle(), ann.settings);

@@ -21,6 +21,7 @@ use rustls::version::{TLS12, TLS13};
 use rustls::{RootCertStore, ServerConfig, SupportedProtocolVersion};
 use webpki::{BorrowedCertRevocationList, CertRevocationList, EndEntityCert, KeyUsage};
 
+use super::clients::Clients;
 use super::pem::{BadTls, certificates, pair};
 use super::stream::HTTP2;
 
@@ -43,6 +44,8 @@ struct Parts {
     pair: Arc<CertifiedKey>,
     versions: Vec<&'static SupportedProtocolVersion>,
     roots: Option<Arc<RootCertStore>>,
+    /// The certificates from which `roots` was made.
+    given: Vec<CertificateDer<'static>>,
 }
 
 impl Tls {
@@ -96,11 +99,14 @@ impl Tls {
             let why = format!("the certificate expired on {since}: renew it");
             return Err(BadTls::Certificate(why));
         }
-        let roots = client_ca.map(authorities).transpose();
+        let given = client_ca.map(certificates).transpose();
+        let given = given.map_err(BadTls::ClientCa)?;
+        let roots = given.as_deref().map(authorities).transpose();
         let parts = Parts {
             pair: Arc::new(pair),
             versions: versions.into(),
             roots: roots.map_err(BadTls::ClientCa)?.map(Arc::new),
+            given: given.unwrap_or_default(),
         };
         Self::of(Arc::new(parts), Vec::new(), expires_at).map_err(BadTls::ClientCa)
     }
@@ -155,6 +161,10 @@ impl Tls {
             verifier.allow_unauthenticated().build()
         });
         let clients = clients.transpose().map_err(|why| why.to_string())?;
+        let clients = clients.map(|usual| -> Arc<dyn ClientCertVerifier> {
+            let given = parts.given.clone();
+            Arc::new(Clients { usual, given })
+        });
         let builder = match &clients {
             None => builder.with_no_client_auth(),
             Some(verifier) => builder.with_client_cert_verifier(verifier.clone()),
@@ -208,10 +218,10 @@ fn provider() -> CryptoProvider {
     ring::default_provider()
 }
 
-fn authorities(text: &[u8]) -> Result<RootCertStore, String> {
+fn authorities(given: &[CertificateDer<'_>]) -> Result<RootCertStore, String> {
     let mut roots = RootCertStore::empty();
-    for certificate in certificates(text)? {
-        let added = roots.add(certificate);
+    for certificate in given {
+        let added = roots.add(certificate.clone());
         added.map_err(|why| format!("one of its certificates cannot be read ({why})"))?;
     }
     Ok(roots)

@@ -5,6 +5,7 @@
 //! the name in a client's certificate. `stream` is a connection with or without TLS, and hides this
 //! difference from other modules.
 
+mod clients;
 mod config;
 mod handshake;
 mod name;
