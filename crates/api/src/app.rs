@@ -7,12 +7,14 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use dui_etcd::{ClientPort, Etcd, Handled, Login};
+use dui_node::service::{Doorkeeper, Granted, Identity, Service};
 use dui_node::{Budget, Consumer, Full, Handle, HandleError, LeaveOutcome, Shares};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep_until};
 
 use crate::access::auth::{Failures, Policy, Principal, Tokens};
 use crate::access::rates::Rates;
+use crate::access::users::Users;
 use crate::backups::Backups;
 use crate::queries::Taken;
 use crate::requests::Requests;
@@ -59,7 +61,11 @@ pub struct Settings {
 /// The state that the client router and the health router share. Clones are cheap, and
 /// all clones share the same limits.
 #[derive(Clone, Debug)]
-pub struct App(Arc<Shared>);
+pub struct App(
+    Arc<Shared>,
+    /// The client, in the clone that a handler gets.
+    Option<Arc<Identity>>,
+);
 
 /// The data that all clones of an [`App`] share. Each request clones the `App`.
 #[derive(Debug)]
@@ -70,6 +76,7 @@ struct Shared {
     /// The certificates and keys of the client port. `None` if the port does not use TLS.
     tls: watch::Sender<Option<Tls>>,
     failures: Failures,
+    users: Users,
     rates: Option<Rates>,
     requests: Requests,
     handled: Handled,
@@ -104,12 +111,13 @@ impl App {
         } else {
             Policy::OwnHost
         };
-        Self(Arc::new(Shared {
+        let shared = Arc::new(Shared {
             handle,
             settings: Mutex::new(settings),
             policy: watch::Sender::new(policy),
             tls: watch::Sender::default(),
             failures: Failures::default(),
+            users: Users::default(),
             rates: settings.requests_per_second.map(Rates::new),
             requests: Requests::default(),
             handled: Handled::default(),
@@ -126,7 +134,29 @@ impl App {
                 let most = most.get() as usize;
                 Arc::new(Semaphore::new(most.min(Semaphore::MAX_PERMITS)))
             }),
-        }))
+        });
+        shared
+            .handle
+            .set_doorkeeper(Arc::<Shared>::downgrade(&shared));
+        Self::of(shared)
+    }
+
+    fn of(shared: Arc<Shared>) -> Self {
+        Self(shared, None)
+    }
+
+    /// The same app for the handler of this client's request.
+    pub(crate) fn acting_for(self, client: Arc<Identity>) -> Self {
+        Self(self.0, Some(client))
+    }
+
+    /// The client of the request. Outside of a handler there is none, and it has no rights.
+    pub(crate) fn client(&self) -> Arc<Identity> {
+        self.1.clone().unwrap_or_else(|| Identity::unknown().into())
+    }
+
+    pub(crate) fn client_address(&self) -> Option<IpAddr> {
+        self.1.as_ref()?.address()
     }
 
     /// Records new addresses for the client port and the health port. `/v1/self` shows these
@@ -165,9 +195,10 @@ impl App {
         self.etcd().clone().serve_tunnels().await;
     }
 
-    /// The service for consistent entries. Through `Etcd`, it also reaches older leaders.
-    pub(crate) fn service(&self) -> &dui_node::service::Service {
-        self.etcd().service()
+    /// The service for consistent entries, with the rights of the request's client. Through `Etcd`,
+    /// it also reaches older leaders.
+    pub(crate) fn service(&self) -> Service {
+        self.etcd().service().clone().acting_for(self.client())
     }
 
     /// The API of etcd on this node.
@@ -178,7 +209,7 @@ impl App {
             let [port, logins] = [(); 2].map(|()| Arc::downgrade(&self.0));
             let settings = dui_etcd::Settings {
                 client_port: Box::new(move || {
-                    let app = port.upgrade().map(App);
+                    let app = port.upgrade().map(App::of);
                     ClientPort {
                         number: app
                             .as_ref()
@@ -186,9 +217,9 @@ impl App {
                         has_tls: app.is_some_and(|app| app.tls().is_some()),
                     }
                 }),
-                login: Box::new(move |name: &str, token: &str, address: Option<IpAddr>| {
-                    let app = logins.upgrade().map(App);
-                    app.map_or(Login::Refused, |app| app.login(name, token, address))
+                login: Box::new(move |name: &str, token: &str, _| {
+                    let app = logins.upgrade().map(App::of);
+                    app.map_or(Login::Refused, |app| app.login(name, token))
                 }),
             };
             Etcd::new(self.handle().clone(), settings)
@@ -196,19 +227,13 @@ impl App {
     }
 
     /// Checks the name and the secret of a token. etcd clients send them as user name and
-    /// password.
-    fn login(&self, name: &str, token: &str, address: Option<IpAddr>) -> Login {
+    /// password. A refusal is not counted, because the name may be that of a user.
+    fn login(&self, name: &str, token: &str) -> Login {
         let client = self.policy().authenticate(true, None, Some(token));
         match client {
             Ok(Principal::Anyone) => Login::NotNeeded,
             Ok(Principal::Token(token)) if token.name() == name => Login::Accepted,
-            // A login with an empty name and an empty token is not counted as a failure. A client
-            // sends such a login only to check whether the node requires authentication.
-            _ if name.is_empty() && token.is_empty() => Login::Refused,
-            _ => {
-                self.failures().note_login(address);
-                Login::Refused
-            }
+            _ => Login::Refused,
         }
     }
 
@@ -236,6 +261,7 @@ impl App {
     pub fn require_tokens(&self, tokens: Option<Tokens>) {
         let policy = tokens.map_or(Policy::Nobody, |tokens| Policy::Tokens(Arc::new(tokens)));
         self.0.policy.send_replace(policy);
+        self.handle().review_rights();
     }
 
     /// From now on, the client port uses TLS with these settings. Open connections are not
@@ -269,6 +295,16 @@ impl App {
     /// The counters of requests that were refused because of their token.
     pub(crate) fn failures(&self) -> &Failures {
         &self.0.failures
+    }
+
+    /// What the managers have said about users.
+    pub(crate) fn users(&self) -> &Users {
+        &self.0.users
+    }
+
+    /// Whether the node has a token file.
+    pub(crate) fn demands_tokens(&self) -> bool {
+        self.0.demands_tokens()
     }
 
     pub(crate) fn handle(&self) -> &Handle {
@@ -347,7 +383,10 @@ impl App {
 
     /// Waits for the drain time, and then leaves the cluster. The work runs in its own
     /// task, so it continues even if the caller drops this future.
-    pub(crate) async fn leave(&self) -> Result<LeaveOutcome, HandleError> {
+    ///
+    /// # Errors
+    /// [`HandleError::Stopped`].
+    pub async fn leave(&self) -> Result<LeaveOutcome, HandleError> {
         let app = self.clone();
         let leaving = tokio::spawn(async move {
             app.drain().await;
@@ -356,6 +395,23 @@ impl App {
         // The task is cancelled only if the runtime shuts down. In that case the node
         // stops too, so the right error is `Stopped`.
         leaving.await.unwrap_or(Err(HandleError::Stopped))
+    }
+}
+
+impl Doorkeeper for Shared {
+    fn demands_tokens(&self) -> bool {
+        matches!(*self.policy.borrow(), Policy::Tokens(_) | Policy::Nobody)
+    }
+
+    fn token(&self, secret: &str) -> Option<Granted> {
+        match &*self.policy.borrow() {
+            Policy::Tokens(tokens) => Some(tokens.find(secret)?.granted()),
+            _ => None,
+        }
+    }
+
+    fn refused(&self, reason: &'static str, client: &Identity) {
+        self.failures.note_judged(reason, client);
     }
 }
 

@@ -41,7 +41,7 @@ mod server;
 mod shared;
 mod watch;
 
-pub use access::auth::{BadLine, BadToken, Role, Token, Tokens, UnknownRole};
+pub use access::auth::{BadLine, BadPrefixes, BadToken, Role, Token, Tokens, UnknownRole};
 pub use app::{App, Settings, WATCHERS_MAX};
 pub use control::cluster::tell_status;
 pub use control::doctor::diagnosis;

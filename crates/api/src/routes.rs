@@ -21,7 +21,8 @@ use crate::app::App;
 use crate::consistent::{elections, lease, locks, txn};
 use crate::control::recover::BACKUP_BYTES_MAX;
 use crate::control::{
-    cluster, doctor, events, health, keys, leader, managers, members, recover, status, views,
+    cluster, doctor, events, health, keys, leader, managers, members, recover, rights, status,
+    views,
 };
 use crate::etcd::Call;
 use crate::exchange::answer::Json;
@@ -97,6 +98,7 @@ routes! {
         get "/v1/discovery" Read members::discovery;
         post "/v1/doctor" Admin("doctor") doctor::doctor;
         get "/v1/keys" Read keys::keys;
+        get "/v1/rights" Read rights::rights;
 
         get "/v1/leader" Read leader::leader;
         post "/v1/leader" Admin("move") leader::hand_over;
@@ -344,6 +346,7 @@ mod tests {
         ("post", "/v1/queries/{name}/next", Some("write")),
         ("post", "/v1/recover", Some("admin")),
         ("put", "/v1/restore", Some("admin")),
+        ("get", "/v1/rights", Some("read")),
         ("get", "/v1/self", Some("read")),
         ("delete", "/v1/shared", Some("write")),
         ("get", "/v1/shared", Some("read")),

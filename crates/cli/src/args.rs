@@ -15,6 +15,7 @@ mod locks;
 mod members;
 mod migrate;
 mod query;
+mod rights;
 mod times;
 mod values;
 mod watch;
@@ -47,6 +48,7 @@ pub(crate) use locks::{ElectArgs, HoldArgs, LockArgs, LocksArgs};
 pub(crate) use members::{Format, MembersArgs};
 pub(crate) use migrate::{EtcdArgs, MigrateArgs, MigrateCommand};
 pub(crate) use query::QueryArgs;
+pub(crate) use rights::RightsArgs;
 pub(crate) use times::Times;
 use values::{number, one_of};
 pub(crate) use watch::WatchArgs;
@@ -252,6 +254,8 @@ pub(crate) enum Command {
     Context(ContextArgs),
     /// Makes tokens for the HTTP API.
     Token(TokenArgs),
+    /// Shows the role and the keys of this client.
+    Rights(RightsArgs),
     /// Makes certificates for the HTTP API, to try TLS out.
     Tls(TlsArgs),
     /// Prints a completion script for a shell.
@@ -608,6 +612,9 @@ pub(crate) enum TokenCommand {
         /// Name of the client. This name appears in the logs of the nodes.
         #[arg(long)]
         name: String,
+        /// Limits the token to the keys that begin with this text. Repeat it for more prefixes.
+        #[arg(long)]
+        prefix: Vec<String>,
         /// Writes the token to a new file, which only its owner can read. The command then prints
         /// only the line for the token files of the nodes.
         #[arg(long, value_name = "FILE")]

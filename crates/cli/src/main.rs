@@ -34,6 +34,7 @@ mod local;
 mod log;
 mod managers_key;
 mod migrate;
+mod owner;
 mod pages;
 mod parent;
 mod plan;
@@ -155,6 +156,7 @@ async fn dispatch(command: Command) -> Result<u8, Failure> {
         },
         Command::Context(args) => context::context(args.command),
         Command::Token(args) => generate_token(args.command),
+        Command::Rights(args) => ask::rights(args).await,
         Command::Tls(args) => self_sign(args.command),
         Command::Completions { shell } => pages::completions(shell),
         Command::Man { dir } => pages::man(dir.as_deref()),
@@ -197,8 +199,15 @@ fn self_sign(TlsCommand::SelfSigned { names, out }: TlsCommand) -> Result<(), Fa
     Ok(screen::Screen::stdout().print(&commands)?)
 }
 
-fn generate_token(TokenCommand::Generate { role, name, out }: TokenCommand) -> Result<(), Failure> {
-    let lines = token::generate(role, &name, out.as_deref())?;
+fn generate_token(
+    TokenCommand::Generate {
+        role,
+        name,
+        prefix,
+        out,
+    }: TokenCommand,
+) -> Result<(), Failure> {
+    let lines = token::generate(role, &name, prefix, out.as_deref())?;
     let screen = screen::Screen::stdout();
     screen.write(lines.as_bytes())?;
     if screen.is_a_terminal() {

@@ -40,7 +40,7 @@ use crate::signals::{Children, Signals};
 use crate::tls_files::TlsFiles;
 use crate::token_file::TokenFile;
 use crate::version::version;
-use crate::{handler, keys, managers_key, plan, rotation, stderr, supervisor};
+use crate::{handler, keys, managers_key, owner, plan, rotation, stderr, supervisor};
 
 /// The shutdown waits for the node to leave the cluster. It waits at most `--leave-timeout` plus
 /// this margin. With the default settings, the whole shutdown should take at most 10 s, because
@@ -331,6 +331,9 @@ impl Running {
         let (bytes, operations) = (settings.max_request_bytes.value, settings.max_txn_ops.value);
         handle.set_request_limits(Limits::new(bytes.0, operations.0));
         handle.set_watch_progress_interval(settings.watch_progress_interval.value.0);
+        if let Some(role) = settings.forwarded_role.value {
+            handle.set_forwarded_role(role);
+        }
 
         let api = dui_api::Settings {
             open: settings.api_insecure.value,
@@ -355,6 +358,7 @@ impl Running {
         tokio::spawn(app.clone().serve_tunnels());
         if let Some((file, tokens)) = tokens {
             app.require_tokens(tokens);
+            owner::serve(app.clone(), api.client_address);
             tokio::spawn(file.follow(app.clone(), signals.clone()));
         }
         if let Some((files, tls)) = tls {

@@ -80,13 +80,20 @@ fn token(text: &str) -> Option<&str> {
 /// the first line.
 ///
 /// # Errors
-/// If the name is not valid, or if the file exists or cannot be written.
-pub(crate) fn generate(role: Role, name: &str, out: Option<&Path>) -> Result<Secret, Failure> {
+/// If the name or a prefix is not valid, or if the file exists or cannot be written.
+pub(crate) fn generate(
+    role: Role,
+    name: &str,
+    prefixes: Vec<String>,
+    out: Option<&Path>,
+) -> Result<Secret, Failure> {
     let mut bytes = Zeroizing::new([0; TOKEN_BYTES]);
     getrandom::fill(&mut bytes[..])
         .map_err(|error| Failure::failed(format!("no randomness: {error}")))?;
     let secret = Secret::new(URL_SAFE_NO_PAD.encode(&bytes[..]));
     let line = Token::new(role, name, &secret).map_err(|bad| Failure::usage(bad.to_string()))?;
+    let line = line.with_prefixes(prefixes.into_iter().map(Vec::from).collect());
+    let line = line.map_err(|bad| Failure::usage(bad.to_string()))?;
     let secret = Secret::new(format!("{}\n", secret.as_str()));
     match out {
         Some(path) => {
@@ -106,7 +113,7 @@ mod tests {
 
     #[test]
     fn the_line_is_for_nodes_and_the_rest_for_the_client() {
-        let both = generate(Role::Write, "deploy", None).unwrap();
+        let both = generate(Role::Write, "deploy", Vec::new(), None).unwrap();
         let (line, secret) = both.split_once('\n').unwrap();
         let secret = secret.trim_end();
         assert!(line.starts_with("write:deploy:"), "{line}");
@@ -122,14 +129,14 @@ mod tests {
     fn a_token_in_a_file_is_its_owners_alone_and_read_back() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("token");
-        let line = generate(Role::Admin, "ops", Some(&path)).unwrap();
+        let line = generate(Role::Admin, "ops", Vec::new(), Some(&path)).unwrap();
         assert_eq!(line.lines().count(), 1);
         let secret = of_file(&path).unwrap();
         let known = Token::new(Role::Admin, "ops", &secret).unwrap();
         assert_eq!(known.to_string(), line.trim_end());
         std::fs::write(&path, text_file::tests::of_powershell(&secret)).unwrap();
         assert_eq!(of_file(&path).unwrap(), secret);
-        let again = generate(Role::Admin, "ops", Some(&path)).unwrap_err();
+        let again = generate(Role::Admin, "ops", Vec::new(), Some(&path)).unwrap_err();
         assert!(again.text.contains("left as it is"), "{}", again.text);
     }
 
@@ -146,6 +153,6 @@ mod tests {
 
     #[test]
     fn a_name_that_no_line_can_have_is_refused() {
-        assert!(generate(Role::Read, "a:b", None).is_err());
+        assert!(generate(Role::Read, "a:b", Vec::new(), None).is_err());
     }
 }

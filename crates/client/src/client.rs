@@ -391,7 +391,7 @@ impl Client {
         self.json(call, OPERATE_TIMEOUT).await
     }
 
-    async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Error> {
+    pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Error> {
         self.json(Call::get(path), self.timeout).await
     }
 

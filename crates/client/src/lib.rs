@@ -46,6 +46,7 @@ mod query;
 mod recover;
 mod request_id;
 mod retry;
+mod rights;
 mod shared;
 mod sse;
 mod status;
@@ -98,6 +99,7 @@ pub use query::{
 pub use recover::{
     Abandoned, BackupPieces, GivenUp, Recovered, RecoveredCluster, SharedChoice, UnknownChoice,
 };
+pub use rights::{KeyRange, Rights};
 pub use shared::{Ack, Entries, WriteOptions};
 pub use status::{DiskUse, MemberCounts, NodeStatus, SharedUse};
 #[doc(hidden)]

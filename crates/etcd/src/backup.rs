@@ -5,6 +5,7 @@
 //! file. A slow client does not delay any writes.
 
 use bytes::Bytes;
+use dui_kv::Level;
 use futures_util::stream;
 use tonic::Status;
 
@@ -17,6 +18,7 @@ pub(crate) const PATH: &str = "/dui.Managers/Backup";
 /// Sends the backup file as a stream of responses. Before the transfer starts, a majority
 /// of the voters confirms that the leader's state is up to date.
 pub(crate) async fn backup(etcd: &Etcd, _request: Bytes) -> Result<Responses, Status> {
+    etcd.require(Level::Admin, "backup").await?;
     let backup = etcd.handle().backup().await;
     let backup = backup.map_err(|refused| Status::unavailable(refused.why))?;
     let pieces = stream::try_unfold(backup.pieces(), |mut pieces| {

@@ -1,18 +1,21 @@
 //! Caller: identifies the client of a request, for per-client limits and for logging.
 //!
-//! When a node forwards a long-running call, it puts the client's identity into a header. So the
-//! leader can apply one memory limit to all watches of a client, even if the client uses several
-//! nodes.
+//! When a node forwards a call, it puts the client's credentials into a header. So the leader can
+//! judge the client, and apply one memory limit to it, even if the client uses several nodes.
 
 use std::net::IpAddr;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use dui_node::Consumer;
+use dui_node::service::{Client, Sender, Service};
 use http::HeaderMap;
 use tonic::Request;
 
-/// The header that identifies the client of a forwarded request. Only other nodes can set
-/// this header.
-const HEADER: &str = "dui-client";
+/// The header with [`Service::credentials`].
+const CREDENTIALS: &str = "dui-credentials";
+/// The header in which older releases name the client whose limits apply.
+const CLIENT: &str = "dui-client";
 
 /// The client of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,24 +26,39 @@ pub struct Caller {
     pub address: Option<IpAddr>,
 }
 
-impl Caller {
-    /// Reads the client's identity from the headers of a request that another node has forwarded.
-    pub(crate) fn forwarded(headers: &HeaderMap) -> Option<Self> {
-        let consumer = Consumer::from_label(headers.get(HEADER)?.to_str().ok()?)?;
-        Some(Self {
-            consumer: Some(consumer),
-            address: None,
-        })
+/// The caller of a service, as a forwarded request names it.
+pub(crate) fn client_of(service: &Service) -> Client<'_> {
+    (service.client(), service.credentials())
+}
+
+/// The service for a request that `sender` has forwarded with these headers.
+pub(crate) fn forwarded(service: Service, sender: Sender, headers: &HeaderMap) -> Service {
+    // Text that is not base64 must count as unreadable, and not as the absence of a client.
+    let sent = headers.get(CREDENTIALS).map(|it| it.as_bytes());
+    let sent = sent.map(|it| STANDARD.decode(it).unwrap_or_else(|_| vec![u8::MAX]));
+    let service = service.forwarded_by(sender, &sent.unwrap_or_default());
+    match client_in(headers) {
+        Some(client) => service.for_client(Some(client)),
+        None => service,
     }
 }
 
-/// Creates a request to another node on behalf of this client.
-pub(crate) fn request_for<T>(client: Option<&Consumer>, message: T) -> Request<T> {
+fn client_in(headers: &HeaderMap) -> Option<Consumer> {
+    Consumer::from_label(headers.get(CLIENT)?.to_str().ok()?)
+}
+
+/// Creates a request to another node on behalf of a client.
+pub(crate) fn request_for<T>((consumer, credentials): &Client<'_>, message: T) -> Request<T> {
     let mut request = Request::new(message);
-    let text = client.map(Consumer::to_label);
-    // Token names are ASCII, so this string is a valid header value.
-    if let Some(Ok(value)) = text.map(|text| text.parse()) {
-        request.metadata_mut().insert(HEADER, value);
+    let headers = [
+        (CLIENT, consumer.map(Consumer::to_label)),
+        (CREDENTIALS, Some(STANDARD.encode(credentials))),
+    ];
+    for (name, text) in headers {
+        // Only a name that is not ASCII is no valid value. It is also in the credentials.
+        if let Some(Ok(value)) = text.map(|text| text.parse()) {
+            request.metadata_mut().insert(name, value);
+        }
     }
     request
 }
@@ -50,12 +68,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_leader_learns_the_client_of_a_forwarded_request() {
+    fn an_older_leader_learns_the_client_of_a_forwarded_request() {
         let host = Consumer::at([0xfd00_u16, 0, 0, 1, 0, 0, 0, 7].into());
         for client in [None, Some(Consumer::Named("ann".into())), Some(host)] {
-            let request = request_for(client.as_ref(), ());
-            let caller = Caller::forwarded(&request.metadata().clone().into_headers());
-            assert_eq!(caller.and_then(|caller| caller.consumer), client);
+            let request = request_for(&(client.as_ref(), Vec::new()), ());
+            assert_eq!(
+                client_in(&request.metadata().clone().into_headers()),
+                client
+            );
         }
     }
 }

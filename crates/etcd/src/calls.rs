@@ -12,6 +12,7 @@ use futures_util::stream::{self, StreamExt};
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::Status;
 
+use crate::caller::client_of;
 use crate::codec::{Requests, Responses};
 use crate::error::{Problem, for_stream, status};
 use crate::leaderless::while_led;
@@ -54,7 +55,7 @@ impl Etcd {
             Place::Here => handler(&etcd, requests).await?,
             Place::There(node) => {
                 self.tunnels()
-                    .open(node, method.path, self.consumer(), requests)
+                    .open(node, method.path, &client_of(self.service()), requests)
                     .await?
             }
         };
@@ -98,7 +99,7 @@ impl Etcd {
                 Place::Here => self.call_here(method, request).await,
                 Place::There(node) => self
                     .tunnels()
-                    .call(node, method.path, None, request)
+                    .call(node, method.path, &client_of(self.service()), request)
                     .await
                     .map(Reply::from),
             };

@@ -23,6 +23,14 @@ impl ClientUrls {
         }
     }
 
+    pub(crate) fn is_news(&self, id: NodeId, url: &[u8]) -> bool {
+        !url.is_empty()
+            && self
+                .of_voters()
+                .get(&id)
+                .is_none_or(|it| it.as_bytes() != url)
+    }
+
     pub(crate) fn of_voters(&self) -> MutexGuard<'_, BTreeMap<NodeId, String>> {
         let known = self.of_voters.lock();
         known.unwrap_or_else(PoisonError::into_inner)

@@ -10,8 +10,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use dui_node::NoAnswer;
 use dui_node::consistent::CLIENT_URL_QUERY;
-use dui_node::core::{Member, MemberState, NodeId};
+use dui_node::core::{Member, MemberState, NodeId, Role};
 use prost::Message;
+use tokio::sync::mpsc;
 use tonic::Status;
 
 use crate::proto::etcdserverpb::{self, MemberListResponse};
@@ -19,6 +20,8 @@ use crate::service::{Etcd, stopped};
 
 /// The longest time to wait for the members to report their client addresses.
 const QUERY_TIME: Duration = Duration::from_secs(1);
+/// How many members can wait to be asked for a URL that was sent in their name.
+const DOUBTS_MAX: usize = 64;
 
 impl Etcd {
     /// Sets the URL under which the member list shows this node. The default has the node's IP
@@ -82,7 +85,8 @@ pub(crate) async fn member_list(etcd: &Etcd, _request: Bytes) -> Result<Bytes, S
     Ok(response.encode_to_vec().into())
 }
 
-/// Asks these members for their client URLs, and remembers the answers. They remember `own`.
+/// Asks these members for their client URLs, and remembers the answers. If `own` is new to them,
+/// they ask back.
 async fn ask_for_urls(etcd: &Etcd, members: Vec<NodeId>, own: Vec<u8>) {
     let handle = etcd.handle();
     let asked = handle.query(members, CLIENT_URL_QUERY.into(), own, QUERY_TIME);
@@ -104,9 +108,25 @@ pub(crate) async fn lacks_api(etcd: &Etcd, id: NodeId) -> bool {
 /// Tells other nodes the URL of this one, and learns those of the voters. Runs until the node stops.
 pub(crate) async fn share_client_urls(etcd: &Etcd) {
     let mut queries = etcd.handle().answer_queries(Some(CLIENT_URL_QUERY.into()));
+    // Any member can send a query in a voter's name. Only the answer from a manager's address counts.
+    let (doubts, mut doubted) = mpsc::channel(DOUBTS_MAX);
+    let asking_back = async {
+        while let Some(id) = doubted.recv().await {
+            let members = etcd.handle().members().await.unwrap_or_default();
+            if members
+                .iter()
+                .any(|it| it.id == id && it.role == Role::Manager)
+            {
+                ask_for_urls(etcd, vec![id], Vec::new()).await;
+            }
+        }
+    };
     let answering = async {
         while let Some(query) = queries.next().await {
-            etcd.urls().note(query.from, &query.payload);
+            if etcd.urls().is_news(query.from, &query.payload) {
+                // The member list asks all live voters anyway.
+                let _ = doubts.try_send(query.from);
+            }
             if let Ok(this) = etcd.handle().this().await {
                 query.answer(client_url(etcd, &this.member).into());
             }
@@ -114,6 +134,7 @@ pub(crate) async fn share_client_urls(etcd: &Etcd) {
     };
     tokio::select! {
         () = answering => {}
+        () = asking_back => {}
         () = greet_voters(etcd) => {}
     }
 }

@@ -98,6 +98,7 @@ pub(crate) fn unreached() -> Status {
 pub fn status(error: impl Into<Error>) -> Status {
     match error.into() {
         Error::Refused(error) => refused(error),
+        Error::Denied(error) => Status::new(error.code().into(), error.to_string()),
         Error::NotLeader => Problem::NotLeader.status(),
         Error::NoLeader(_) => Problem::NoLeader.status(),
         Error::TimedOut => Problem::TimedOut.status(),
@@ -118,6 +119,7 @@ pub fn status(error: impl Into<Error>) -> Status {
 pub(crate) fn of_recipe(error: Error) -> Status {
     match error {
         Error::Refused(refused) => Status::unknown(refused.to_string()),
+        Error::Denied(denied) => Status::unknown(denied.to_string()),
         error => status(error),
     }
 }

@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use bytes::Bytes;
+use dui_node::service::Sender;
 use futures_util::TryStreamExt;
 use http::{Request, Response};
 use http_body_util::BodyExt;
@@ -18,7 +19,6 @@ use tonic::codec::CompressionEncoding;
 use tonic::server::{Grpc, StreamingService};
 use tonic::{Code, Status, Streaming};
 
-use crate::caller::Caller;
 use crate::cluster::share_client_urls;
 use crate::codec::{Raw, Responses};
 use crate::error::Problem;
@@ -155,12 +155,9 @@ impl Etcd {
         let mut open = JoinSet::new();
         while let Some(tunnel) = self.consistent().accept().await {
             while open.try_join_next().is_some() {}
-            let etcd = self.clone().forwarded();
+            let (etcd, sender) = (self.clone(), Sender::from(&tunnel));
             let answer = service_fn(move |request: Request<Incoming>| {
-                let etcd = match Caller::forwarded(request.headers()) {
-                    Some(caller) => etcd.for_caller(caller),
-                    None => etcd.clone(),
-                };
+                let etcd = etcd.clone().forwarded(sender, request.headers());
                 async move {
                     let response = etcd.answer(request, false).await;
                     if response.extensions().get::<Claimed>().is_some() {

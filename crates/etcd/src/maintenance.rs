@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use dui_kv::{AlarmAction, AlarmRequest, AlarmType, Change, Header, KvHash};
+use dui_kv::{AlarmAction, AlarmRequest, AlarmType, Change, Header, KvHash, Level};
 use dui_node::consistent::Place;
 use dui_node::core::NodeId;
 use prost::Message;
 use tokio::time::timeout;
 use tonic::Status;
 
+use crate::caller::client_of;
 use crate::cluster::{lacks_api, member_id, voters};
 use crate::codec::decode;
 use crate::error::{Problem, refused, status as failed};
@@ -77,7 +78,11 @@ pub(crate) async fn status(etcd: &Etcd, _request: Bytes) -> Result<Bytes, Status
 
 async fn status_of(etcd: &Etcd, node: NodeId) -> Result<StatusResponse, Status> {
     let tunnels = etcd.tunnels();
-    decode(tunnels.call(node, STATUS, None, Bytes::new()).await?)
+    decode(
+        tunnels
+            .call(node, STATUS, &client_of(etcd.service()), Bytes::new())
+            .await?,
+    )
 }
 
 /// Lists, sets or clears alarms. Dui reports the quota alarm as an alarm of the leader.
@@ -92,7 +97,8 @@ pub(crate) async fn alarm(etcd: &Etcd, request: Bytes) -> Result<Reply, Status> 
 }
 
 /// Does nothing. The entries are in memory, so there is nothing to defragment.
-pub(crate) async fn defragment(_etcd: &Etcd, _request: Bytes) -> Result<Bytes, Status> {
+pub(crate) async fn defragment(etcd: &Etcd, _request: Bytes) -> Result<Bytes, Status> {
+    etcd.require(Level::Admin, "").await?;
     Ok(Bytes::new())
 }
 
@@ -114,6 +120,7 @@ pub(crate) async fn hash_kv(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status
 
 /// Computes the hash of this node's copy of the store. For a million keys, this takes a second.
 async fn hash_of(etcd: &Etcd, revision: i64) -> Result<(Option<Header>, KvHash), Status> {
+    etcd.require(Level::Read, "").await?;
     let header = etcd.header().await?;
     let store = etcd.copy()?;
     let hash = apart(move || store.hash(revision))
@@ -124,6 +131,7 @@ async fn hash_of(etcd: &Etcd, revision: i64) -> Result<(Option<Header>, KvHash),
 }
 
 pub(crate) async fn move_leader(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
+    etcd.require(Level::Admin, "move").await?;
     let MoveLeaderRequest { target_id } = decode(request)?;
     let voters = voters(etcd).await?;
     let successor = voters.into_iter().find(|id| member_id(*id) == target_id);

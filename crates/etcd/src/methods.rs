@@ -137,6 +137,21 @@ pub(crate) static METHODS: &[Method] = methods! {
     "/etcdserverpb.Maintenance/MoveLeader", "maintenance/transfer-leadership", Admin, Needs::Leader, Unary maintenance::move_leader;
     "/etcdserverpb.Auth/Authenticate", "auth/authenticate", Anyone, Needs::Nothing, Unary auth::authenticate;
     "/etcdserverpb.Auth/AuthStatus", "auth/status", Anyone, Needs::Nothing, Unary auth::status;
+    "/etcdserverpb.Auth/AuthEnable", "auth/enable", Admin, Needs::Nothing, Unary auth::enable;
+    "/etcdserverpb.Auth/AuthDisable", "auth/disable", Admin, Needs::Nothing, Unary auth::disable;
+    "/etcdserverpb.Auth/UserAdd", "auth/user/add", Admin, Needs::Nothing, Unary auth::add_user;
+    "/etcdserverpb.Auth/UserGet", "auth/user/get", Read, Needs::Nothing, Unary auth::user;
+    "/etcdserverpb.Auth/UserList", "auth/user/list", Admin, Needs::Nothing, Unary auth::users;
+    "/etcdserverpb.Auth/UserDelete", "auth/user/delete", Admin, Needs::Nothing, Unary auth::delete_user;
+    "/etcdserverpb.Auth/UserChangePassword", "auth/user/changepw", Admin, Needs::Nothing, Unary auth::change_password;
+    "/etcdserverpb.Auth/UserGrantRole", "auth/user/grant", Admin, Needs::Nothing, Unary auth::grant_role;
+    "/etcdserverpb.Auth/UserRevokeRole", "auth/user/revoke", Admin, Needs::Nothing, Unary auth::revoke_role;
+    "/etcdserverpb.Auth/RoleAdd", "auth/role/add", Admin, Needs::Nothing, Unary auth::add_role;
+    "/etcdserverpb.Auth/RoleGet", "auth/role/get", Read, Needs::Nothing, Unary auth::role;
+    "/etcdserverpb.Auth/RoleList", "auth/role/list", Admin, Needs::Nothing, Unary auth::roles;
+    "/etcdserverpb.Auth/RoleDelete", "auth/role/delete", Admin, Needs::Nothing, Unary auth::delete_role;
+    "/etcdserverpb.Auth/RoleGrantPermission", "auth/role/grant", Admin, Needs::Nothing, Unary auth::grant_permission;
+    "/etcdserverpb.Auth/RoleRevokePermission", "auth/role/revoke", Admin, Needs::Nothing, Unary auth::revoke_permission;
     "/dui.KV/Once", "", Write, Needs::Nothing, Unary once::once;
     "/dui.KV/Adopt", "dui/adopt", Admin, Needs::Nothing, Unary kv::adopt;
     "/dui.Lock/Wait", "", Write, Needs::Nothing, Long lock::wait;
@@ -174,11 +189,6 @@ static COMMANDS: &[(&str, &str, &str)] = &[
         "/etcdserverpb.Maintenance/Downgrade",
         "maintenance/downgrade",
         "start the other version of \"dui run\" on one host after the other",
-    ),
-    (
-        "/etcdserverpb.Auth/",
-        "auth/",
-        "dui has tokens with roles: \"dui token generate\" makes one",
     ),
 ];
 
@@ -290,8 +300,8 @@ mod tests {
         };
         let remove = why(by_path("/etcdserverpb.Cluster/MemberRemove"));
         assert!(remove.is_some_and(|why| why.contains("dui forget")));
-        let add = why(by_json("/v3/auth/user/add"));
-        assert!(add.is_some_and(|why| why.contains("dui token generate")));
+        let add = why(by_json("/v3/cluster/member/add"));
+        assert!(add.is_some_and(|why| why.contains("dui run --join")));
         for unknown in ["", "/", "/v3/", "/v3/kv", "/v4/kv/put", "/v3/kv/kv/put"] {
             assert_eq!(by_json(unknown).access(), None, "{unknown}");
             assert_eq!(by_path(unknown).access(), None, "{unknown}");

@@ -4,10 +4,9 @@
 
 use bytes::Bytes;
 use dui_kv::LeaseIds;
-use dui_node::Consumer;
 use dui_node::consistent::Failure;
 use dui_node::core::NodeId;
-use dui_node::service::{Error, Items, LeaseId, LeaseState, Method, OlderLeader, Renewed};
+use dui_node::service::{Client, Error, Items, LeaseId, LeaseState, Method, OlderLeader, Renewed};
 use futures_util::future::{BoxFuture, try_join_all};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use tonic::{Code, Status};
@@ -32,13 +31,13 @@ impl OlderLeader for Tunnels {
         &'a self,
         to: NodeId,
         method: Method,
-        client: Option<&'a Consumer>,
+        client: Client<'a>,
         request: Bytes,
     ) -> BoxFuture<'a, Result<Bytes, Error>> {
         Box::pin(async move {
             let response = match method {
-                Method::Renew => renew(self, to, request).await,
-                _ => self.call(to, path(method), client, request).await,
+                Method::Renew => renew(self, to, &client, request).await,
+                _ => self.call(to, path(method), &client, request).await,
             };
             match response {
                 Err(status) if status.message() == NO_CANDIDATE => Ok(Bytes::new()),
@@ -50,25 +49,28 @@ impl OlderLeader for Tunnels {
     fn watch<'a>(
         &'a self,
         to: NodeId,
-        client: Option<&'a Consumer>,
+        client: Client<'a>,
         requests: Items<Bytes>,
     ) -> BoxFuture<'a, Result<Items<Bytes>, Error>> {
-        let opening = self.open(
-            to,
-            path(Method::Watch),
-            client,
-            requests.map_err(status).boxed(),
-        );
-        Box::pin(async { Ok(opening.await.map_err(typed)?.map_err(typed).boxed()) })
+        Box::pin(async move {
+            let requests = requests.map_err(status).boxed();
+            let opening = self.open(to, path(Method::Watch), &client, requests);
+            Ok(opening.await.map_err(typed)?.map_err(typed).boxed())
+        })
     }
 }
 
-async fn renew(tunnels: &Tunnels, to: NodeId, request: Bytes) -> Result<Bytes, Status> {
+async fn renew(
+    tunnels: &Tunnels,
+    to: NodeId,
+    client: &Client<'_>,
+    request: Bytes,
+) -> Result<Bytes, Status> {
     let LeaseIds { ids } = decode(request)?;
     let mut streams = Vec::new();
     for ids in ids.chunks(RENEWALS_PER_STREAM) {
         let requests = stream::iter(ids.to_vec()).map(|id| Ok(encode(LeaseId::from(id))));
-        let opening = tunnels.open(to, path(Method::Renew), None, requests.boxed());
+        let opening = tunnels.open(to, path(Method::Renew), client, requests.boxed());
         streams.push(async { opening.await?.try_collect::<Vec<_>>().await });
     }
     let mut renewed = Renewed::default();
@@ -142,8 +144,8 @@ mod tests {
     }
 
     #[test]
-    fn every_method_of_the_service_has_a_path() {
-        for method in (1..).map_while(|number| Method::try_from(number).ok()) {
+    fn every_method_that_an_older_leader_gets_has_a_path() {
+        for method in (1..Method::Rights as i32).flat_map(Method::try_from) {
             assert!(
                 crate::methods::by_path(path(method)).method().is_ok(),
                 "{method:?}"

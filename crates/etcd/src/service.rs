@@ -6,15 +6,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use dui_kv::{Body, Header, Limits, Response, Store};
+use dui_kv::{Body, Header, Level, Limits, Response, Store};
 use dui_node::consistent::Consistent;
-use dui_node::service::Service;
+use dui_node::service::{Identity, Sender, Service};
 use dui_node::{Budget, Consumer, Handle, HandleError};
+use http::HeaderMap;
 use tonic::Status;
 
-use crate::caller::Caller;
+use crate::caller::{Caller, forwarded};
 use crate::client_urls::ClientUrls;
-use crate::error::Problem;
+use crate::error::{Problem, status};
 use crate::tunnels::Tunnels;
 
 /// The longest time to wait for a leader and a response.
@@ -28,7 +29,7 @@ pub(crate) const TIME_MAX: Duration = Duration::from_secs(5);
 pub struct Etcd {
     shared: Arc<Shared>,
     service: Service,
-    caller: Caller,
+    address: Option<IpAddr>,
     /// Whether another node has sent the request. It must not go on to a third node.
     pub(crate) is_forwarded: bool,
     /// Whether a stream tells its client when there is no leader.
@@ -91,7 +92,7 @@ impl Etcd {
         Self {
             shared,
             service,
-            caller: Caller::default(),
+            address: None,
             is_forwarded: false,
             wants_leader: false,
         }
@@ -103,19 +104,35 @@ impl Etcd {
     pub fn for_caller(&self, caller: Caller) -> Self {
         let etcd = self.clone();
         Self {
-            service: etcd.service.for_client(caller.consumer.clone()),
-            caller,
+            service: etcd.service.for_client(caller.consumer),
+            address: caller.address,
             ..etcd
         }
     }
 
     /// Returns a handle for the requests that another node has forwarded.
-    pub(crate) fn forwarded(self) -> Self {
+    pub(crate) fn forwarded(self, sender: Sender, headers: &HeaderMap) -> Self {
         Self {
-            service: self.service.forwarded(),
+            service: forwarded(self.service, sender, headers),
             is_forwarded: true,
             ..self
         }
+    }
+
+    /// Returns a handle whose requests the managers judge as those of this client. Without this,
+    /// they are those of the program that runs the node.
+    #[must_use]
+    pub fn acting_for(self, identity: Arc<Identity>) -> Self {
+        Self {
+            service: self.service.acting_for(identity),
+            ..self
+        }
+    }
+
+    /// Refuses a client that lacks `level` for any key. See [`Service::require`].
+    pub(crate) async fn require(&self, level: Level, command: &str) -> Result<(), Status> {
+        let granted = self.service.require(level, command).await;
+        granted.map(drop).map_err(status)
     }
 
     /// Returns a handle whose requests wait this long for their answers.
@@ -128,12 +145,12 @@ impl Etcd {
 
     /// The client whose limits apply to this request.
     pub(crate) fn consumer(&self) -> Option<&Consumer> {
-        self.caller.consumer.as_ref()
+        self.service.client()
     }
 
     /// The address of the client of this request.
     pub(crate) fn address(&self) -> Option<IpAddr> {
-        self.caller.address
+        self.address
     }
 
     /// The handle of the node that serves this API.

@@ -2,8 +2,7 @@
 //! maintenance calls, and all requests for a leader of an [older](crate::older) release.
 //!
 //! A node has at most two connections to each node that it calls: one for unary requests, and one
-//! for streaming calls. The receiving node trusts the caller because the caller is a cluster
-//! member. So a request needs no token.
+//! for streaming calls. Each request carries the credentials of its client.
 //!
 //! This node reads the responses of a streaming call only as fast as its client reads them. A small
 //! flow-control window limits the unread data of each call. The connection as a whole has no such
@@ -17,9 +16,9 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use dui_node::Consumer;
 use dui_node::consistent::Consistent;
 use dui_node::core::NodeId;
+use dui_node::service::Client;
 use futures_util::StreamExt;
 use http::uri::PathAndQuery;
 use http::{Request, Response, Uri};
@@ -96,7 +95,7 @@ impl Tunnels {
         &self,
         to: NodeId,
         path: &'static str,
-        client: Option<&Consumer>,
+        client: &Client<'_>,
         request: Bytes,
     ) -> Result<Bytes, Status> {
         let path = PathAndQuery::from_static(path);
@@ -121,7 +120,7 @@ impl Tunnels {
         &self,
         to: NodeId,
         path: &'static str,
-        client: Option<&Consumer>,
+        client: &Client<'_>,
         requests: Requests,
     ) -> Result<Responses, Status> {
         let path = PathAndQuery::from_static(path);

@@ -1,7 +1,7 @@
 //! Guard: decides which requests are served.
 //!
-//! If the node uses tokens, a request needs a valid token. If the node uses no tokens, the guard
-//! checks two things:
+//! If the node uses tokens, a request needs a valid token, or must be from a user whom the managers
+//! know. If the node uses no tokens, the guard checks two things:
 //!
 //! - *The host of the client.* Requests from other hosts are refused by default. `--api-insecure`
 //!   allows them.
@@ -18,22 +18,27 @@
 use std::convert::Infallible;
 use std::net::{IpAddr, Ipv6Addr};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Instant;
 
 use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
-use axum::http::header::{AUTHORIZATION, HOST, ORIGIN};
+use axum::http::header::{HOST, ORIGIN};
 use axum::http::{HeaderMap, Method, StatusCode, Version};
 use axum::response::{IntoResponse, Response};
 use dui_client::Code;
 use dui_node::Consumer;
+use dui_node::service::Error;
 use tower_service::Service;
 
-use crate::access::auth::{Policy, Principal};
+use crate::access::auth::{Policy, Principal, User};
 use crate::access::sender::peer;
+use crate::access::shown::{Shown, bearer};
+use crate::access::users::{Credential, Remembered};
 use crate::app::App;
+use crate::consistent::unread;
 use crate::etcd::{self, Call, Counted};
 use crate::exchange::in_flight::InFlight;
 use crate::exchange::refusal::Refusal;
@@ -77,7 +82,16 @@ struct Verdict {
     app: App,
     began: Instant,
     call: Option<Call>,
-    admitted: Result<Passed, Refusal>,
+    stage: Stage,
+}
+
+enum Stage {
+    Decided(Result<Passed, Refusal>),
+    /// The managers must say whether this credential is that of a user.
+    Asking {
+        credential: Credential,
+        was_valid: bool,
+    },
 }
 
 /// The state of a request that the guard has accepted.
@@ -100,12 +114,12 @@ impl Routes {
         let Self { app, router } = self;
         let verdict = app.map(|app| {
             let (began, call) = (Instant::now(), Call::of(&request));
-            let admitted = admit(&app, call.as_ref(), &mut request);
+            let stage = decide(&app, call.as_ref(), &mut request);
             Verdict {
                 app,
                 began,
                 call,
-                admitted,
+                stage,
             }
         });
         Checked {
@@ -120,8 +134,10 @@ impl Checked {
     /// Whether the guard has identified the client and accepted the request. `None` if the
     /// port has no guard.
     pub(crate) fn is_known(&self) -> Option<bool> {
-        let admitted = &self.verdict.as_ref()?.admitted;
-        Some(admitted.as_ref().is_ok_and(|passed| passed.has_principal))
+        Some(match &self.verdict.as_ref()?.stage {
+            Stage::Decided(admitted) => admitted.as_ref().is_ok_and(|it| it.has_principal),
+            Stage::Asking { was_valid, .. } => *was_valid,
+        })
     }
 
     /// Passes the request to its handler, or returns the guard's refusal. If the port
@@ -129,17 +145,24 @@ impl Checked {
     pub(crate) async fn answer(self) -> Result<Response, Infallible> {
         let Self {
             mut router,
-            request,
+            mut request,
             verdict,
         } = self;
         let Some(Verdict {
             app,
             began,
             call,
-            admitted,
+            stage,
         }) = verdict
         else {
             return router.call(request).await;
+        };
+        let admitted = match stage {
+            Stage::Decided(admitted) => admitted,
+            // This is rare, so its future must not enlarge that of every request.
+            Stage::Asking { credential, .. } => Box::pin(user_of(&app, credential))
+                .await
+                .and_then(|user| admit(&app, call.as_ref(), user, &mut request)),
         };
         let wants_body = request.method() != Method::HEAD;
         let reads = reads(call.as_ref(), &request);
@@ -182,10 +205,42 @@ fn reads(call: Option<&Call>, request: &Request) -> bool {
     call.map_or_else(|| request.method().is_safe(), Call::reads)
 }
 
+/// Decides what can be decided without waiting.
+fn decide(app: &App, call: Option<&Call>, request: &mut Request) -> Stage {
+    let credential = Shown::of(call, request).of_user(&app.policy());
+    let Some(credential) = credential.filter(|_| !call.is_some_and(Call::is_open)) else {
+        return Stage::Decided(admit(app, call, None, request));
+    };
+    match app.users().recall(&credential, app.etcd().service()) {
+        Remembered::Current(user) => Stage::Decided(admit(app, call, Some(user), request)),
+        remembered => Stage::Asking {
+            credential,
+            was_valid: matches!(remembered, Remembered::Outdated),
+        },
+    }
+}
+
+/// Asks the managers whose credential this is.
+async fn user_of(app: &App, credential: Credential) -> Result<Option<Arc<User>>, Refusal> {
+    let service = app.etcd().service().clone();
+    match app.users().ask(credential, service).await {
+        Ok(user) => Ok(Some(user)),
+        Err(Error::Denied(_)) => Ok(None),
+        // Without a cluster of managers there are no users.
+        Err(_) if app.handle().consistent().header().await.is_none() => Ok(None),
+        Err(error) => Err(unread(error)),
+    }
+}
+
 /// Identifies the client of a request, or refuses the request. This function runs
 /// before the body is read. `call` is set if the request is for etcd's API.
-fn admit(app: &App, call: Option<&Call>, request: &mut Request) -> Result<Passed, Refusal> {
-    let checked = check(&app.policy(), call, request);
+fn admit(
+    app: &App,
+    call: Option<&Call>,
+    user: Option<Arc<User>>,
+    request: &mut Request,
+) -> Result<Passed, Refusal> {
+    let checked = check(&app.policy(), call, user, request);
     let client = match checked {
         Ok(client) => client,
         Err(refusal) => {
@@ -215,7 +270,10 @@ fn admit(app: &App, call: Option<&Call>, request: &mut Request) -> Result<Passed
         // connection.
         false => InFlight::new(app.tokenless(), consumer, None, false)?,
     };
+    let identity = Shown::of(call, request).identity(&app.policy(), client.as_ref());
+    let identity = Arc::new(identity.at(peer(request)));
     let extensions = request.extensions_mut();
+    extensions.insert(identity);
     if let Some(client) = client {
         extensions.insert(client);
     }
@@ -232,6 +290,7 @@ fn admit(app: &App, call: Option<&Call>, request: &mut Request) -> Result<Passed
 fn consumer(client: Option<&Principal>, request: &Request) -> Option<Consumer> {
     match client {
         Some(Principal::Token(token)) => Some(Consumer::Named(token.shared_name().clone())),
+        Some(Principal::User(user)) => user.granted.name.clone().map(Consumer::Named),
         Some(Principal::Anyone) | None => {
             let ip = peer(request).filter(|ip| !ip.is_loopback());
             ip.map(Consumer::at)
@@ -307,14 +366,18 @@ fn is_local(request: &Request) -> bool {
 fn check(
     policy: &Policy,
     call: Option<&Call>,
+    user: Option<Arc<User>>,
     request: &Request,
 ) -> Result<Option<Principal>, Refusal> {
     let headers = request.headers();
     let connection = request.extensions().get::<Connection>();
     let encrypted = connection.is_some_and(|connection| connection.encrypted);
-    let certificate = connection.and_then(|connection| connection.certificate.as_deref());
-    let token = bearer(headers).or_else(|| etcd::token(headers).filter(|_| call.is_some()));
-    let client = match policy.authenticate(is_local(request), certificate, token) {
+    let Shown { token, certificate } = Shown::of(call, request);
+    let client = match user {
+        Some(user) => Ok(Principal::User(user)),
+        None => policy.authenticate(is_local(request), certificate, token),
+    };
+    let client = match client {
         Ok(client) => Some(client),
         Err(refusal) if refusal.status() == StatusCode::UNAUTHORIZED => {
             call.filter(|call| call.is_open()).ok_or(refusal)?;
@@ -335,14 +398,6 @@ fn check(
     let scheme = if encrypted { "https://" } else { "http://" };
     check_origin(headers, scheme, host)?;
     Ok(client)
-}
-
-/// The token in the header `Authorization: Bearer TOKEN`.
-fn bearer(headers: &HeaderMap) -> Option<&str> {
-    let mut all = headers.get_all(AUTHORIZATION).iter();
-    let (scheme, token) = all.next()?.to_str().ok()?.split_once(' ')?;
-    let is_bearer = scheme.eq_ignore_ascii_case("bearer") && all.next().is_none();
-    is_bearer.then(|| token.trim())
 }
 
 /// The host in the `Host` header. With HTTP/2, it can also come from the URI.
@@ -453,7 +508,7 @@ mod tests {
         let mut request = request.body(Body::empty()).unwrap();
         let peer: SocketAddr = peer.parse().unwrap();
         request.extensions_mut().insert(ConnectInfo(peer));
-        let refused = check(policy, Call::of(&request).as_ref(), &request).err();
+        let refused = check(policy, Call::of(&request).as_ref(), None, &request).err();
         refused.map(|refusal| refusal.problem().code.clone())
     }
 
@@ -576,7 +631,7 @@ mod tests {
             let peer: SocketAddr = LOCAL.parse().unwrap();
             request.extensions_mut().insert(ConnectInfo(peer));
             let call = Call::of(&request);
-            check(&Policy::OwnHost, call.as_ref(), &request).is_ok()
+            check(&Policy::OwnHost, call.as_ref(), None, &request).is_ok()
         };
         for content_type in ["application/grpc", "application/grpc+proto"] {
             assert!(verdict(Version::HTTP_2, content_type), "{content_type}");
@@ -594,7 +649,7 @@ mod tests {
             let mut request = request.body(Body::empty()).unwrap();
             let peer: SocketAddr = LOCAL.parse().unwrap();
             request.extensions_mut().insert(ConnectInfo(peer));
-            check(&Policy::OwnHost, None, &request).is_ok()
+            check(&Policy::OwnHost, None, None, &request).is_ok()
         };
         assert!(verdict("http://127.0.0.1:7777/v1/self"));
         assert!(!verdict("http://evil.example/v1/self"));

@@ -3,7 +3,10 @@
 pub(crate) mod audit;
 pub(crate) mod auth;
 pub(crate) mod guard;
+pub(crate) mod openness;
 pub(crate) mod permission;
 pub(crate) mod permit;
 pub(crate) mod rates;
 pub(crate) mod sender;
+mod shown;
+pub(crate) mod users;

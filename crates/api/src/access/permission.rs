@@ -6,14 +6,16 @@ use std::pin::Pin;
 use axum::extract::Request;
 use axum::handler::Handler;
 use axum::response::{IntoResponse, Response};
+use dui_client::Code;
+use dui_kv::{Keys, Level, Span};
 
 use crate::access::audit::Command;
 use crate::access::auth::{Principal, Role};
-use crate::access::sender::{client, peer};
+use crate::access::sender::{client, identity, peer};
 use crate::app::App;
 use crate::control::events::PAYLOAD_BYTES_MAX;
 use crate::exchange::in_flight::InFlight;
-use crate::exchange::refusal::Refusal;
+use crate::exchange::refusal::{Refusal, short};
 
 /// The future that a handler returns.
 type Answering = Pin<Box<dyn Future<Output = Response> + Send>>;
@@ -56,6 +58,45 @@ impl Needs {
         client.check(self.role())?;
         Ok(client)
     }
+}
+
+/// Refuses a client that may not use this key of a shared entry, or this name of an event or query.
+pub(crate) fn check_key(
+    app: &App,
+    client: &Principal,
+    level: Level,
+    key: &str,
+) -> Result<(), Refusal> {
+    check_keys(app, client, level, Keys::One(key.as_bytes()), || {
+        format!("'{}'", short(key))
+    })
+}
+
+/// Refuses a client that may not read all shared entries with this prefix.
+pub(crate) fn check_prefix(app: &App, client: &Principal, prefix: &str) -> Result<(), Refusal> {
+    let span = Span::prefix(prefix.as_bytes());
+    let named = || format!("all keys with the prefix '{}'", short(prefix));
+    check_keys(app, client, Level::Read, span.keys(), named)
+}
+
+fn check_keys(
+    app: &App,
+    client: &Principal,
+    level: Level,
+    keys: Keys<'_>,
+    named: impl FnOnce() -> String,
+) -> Result<(), Refusal> {
+    if client.rights().allow(level, keys) {
+        return Ok(());
+    }
+    let (name, level) = (client.name().unwrap_or_default(), level.as_str());
+    let detail = format!(
+        "'{name}' may not {level} {}: \"dui rights\" shows its keys",
+        named()
+    );
+    let refusal = Refusal::new(Code::RoleTooLow, detail);
+    app.failures().note(&refusal, app.client_address());
+    Err(refusal)
 }
 
 /// The largest body of a route, in bytes. It can depend on the limits of consistent requests.
@@ -101,6 +142,7 @@ impl<T, H: Handler<T, App, Future = Answering>> Handler<T, App> for Restricted<H
         if let Some(in_flight) = request.extensions().get::<InFlight>() {
             in_flight.limit_body((self.body_bytes_max)(app.handle().request_limits()));
         }
+        let app = app.acting_for(identity(request.extensions()));
         let response = self.handler.call(request, app);
         let Some(command) = command else {
             return response;

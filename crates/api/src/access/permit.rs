@@ -1,10 +1,15 @@
 //! Permit: cancels a long request when the token or certificate of its client is
-//! removed.
+//! removed, or when its user loses a right.
+
+use std::sync::Arc;
 
 use dui_client::Code;
+use dui_node::service::{Error, Service};
 use tokio::sync::watch;
+use tokio::time::timeout;
 
-use crate::access::auth::{Policy, Principal};
+use crate::access::auth::{Policy, Principal, User};
+use crate::access::users::VERDICT_MAX;
 use crate::app::App;
 use crate::exchange::refusal::Refusal;
 
@@ -17,6 +22,15 @@ pub(crate) struct Permit {
 
 impl Permit {
     pub(crate) fn new(app: &App, client: Principal) -> Self {
+        let policies = match &client {
+            Principal::User(user) => policies_for(user.clone(), app),
+            _ => app.policies(),
+        };
+        Self { client, policies }
+    }
+
+    /// For a request that the managers keep judging, which they do exactly for a user.
+    pub(crate) fn judged(app: &App, client: Principal) -> Self {
         let policies = app.policies();
         Self { client, policies }
     }
@@ -29,7 +43,7 @@ impl Permit {
 
     /// The answer for a client that is no longer allowed to use the node.
     pub(crate) fn refusal() -> Refusal {
-        let detail = "the token or certificate of this client was removed during the request: use a valid one";
+        let detail = "the token or certificate of this client was removed or changed during the request: use a valid one";
         Refusal::new(Code::WrongToken, detail)
     }
 
@@ -58,10 +72,31 @@ impl Permit {
     }
 }
 
+/// A policy that admits nobody from the moment when `user` lacks a right that it had.
+fn policies_for(user: Arc<User>, app: &App) -> watch::Receiver<Policy> {
+    let (sender, policies) = watch::channel(app.policy().clone());
+    let service: Service = app
+        .etcd()
+        .service()
+        .clone()
+        .acting_for(user.identity.clone());
+    tokio::spawn(async move {
+        let had = &user.granted.rights;
+        while timeout(VERDICT_MAX, sender.closed()).await.is_err() {
+            match service.rights().await {
+                Ok(now) if now.rights.within(had) == *had => {}
+                Ok(_) | Err(Error::Denied(_)) => return drop(sender.send(Policy::Nobody)),
+                // Without a leader, no right changes.
+                Err(_) => {}
+            }
+        }
+    });
+    policies
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use std::sync::Arc;
 
     use super::*;
     use crate::access::auth::Tokens;

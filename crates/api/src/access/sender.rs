@@ -1,11 +1,13 @@
 //! Sender: who has sent a request.
 
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 
 use axum::extract::{ConnectInfo, FromRequestParts, Request};
 use axum::http::Extensions;
 use axum::http::request::Parts;
 use dui_client::Code;
+use dui_node::service::Identity;
 
 use crate::access::auth::Principal;
 use crate::exchange::refusal::Refusal;
@@ -16,6 +18,12 @@ pub(crate) fn client(extensions: &Extensions) -> Result<&Principal, Refusal> {
     let detail = "the router of this request has no guard";
     let client = extensions.get();
     client.ok_or_else(|| Refusal::new(Code::Internal, detail))
+}
+
+/// What the managers learn of the client of this request. Without a guard, it has no rights.
+pub(crate) fn identity(extensions: &Extensions) -> Arc<Identity> {
+    let identity = extensions.get().cloned();
+    identity.unwrap_or_else(|| Identity::unknown().into())
 }
 
 /// Lets a handler take the client as an argument.

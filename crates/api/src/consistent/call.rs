@@ -102,7 +102,7 @@ pub(crate) struct OnceHeader {
 /// Makes a change. If the request has an id, the managers execute it only once, even if the client
 /// retries it.
 pub(super) async fn write(app: &App, change: Change, once: Once) -> Result<Response, Refusal> {
-    make(app.service(), change, once).await
+    make(&app.service(), change, once).await
 }
 
 async fn make(service: &Service, change: Change, once: Once) -> Result<Response, Refusal> {
@@ -141,6 +141,9 @@ pub(super) fn unwritten(error: service::Error) -> Refusal {
 /// `unanswered` is the code for a request that may have been executed.
 fn refusal(error: service::Error, unanswered: Code) -> Refusal {
     use service::Error::{AnswerTooLarge, NoLeader, Other, Overloaded, Refused, Unsupported};
+    if let Some(refusal) = error.denial().and_then(Refusal::denied) {
+        return refusal;
+    }
     if let Some((_, code, detail)) = REFUSED.iter().find(|it| error == Refused(it.0)) {
         return Refusal::new(*code, *detail);
     }

@@ -343,7 +343,7 @@ async fn read_one(
     let mut range = convert::range(key.as_str(), false);
     range.revision = convert::parse_revision(query.rev.as_deref())?;
     range.serializable = switch("stale", query.stale.as_deref())?;
-    let service = in_flight.counting(app.service());
+    let service = in_flight.counting(&app.service());
     let (found, _) = service.range(range).await.map_err(unread)?;
     let found = found.kvs.into_iter().next().ok_or_else(|| unknown(key))?;
     let etag = etag(found.mod_revision());
@@ -386,7 +386,7 @@ async fn write_one(
         }],
         failure: guard.iter().map(Guard::question).collect(),
     };
-    let done = transact(app.service(), txn, once).await?;
+    let done = transact(&app.service(), txn, once).await?;
     if !done.succeeded {
         let lost = guard.and_then(|guard| guard.refusal(done.results.first()));
         if let Some(lost) = lost {

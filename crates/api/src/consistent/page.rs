@@ -43,7 +43,7 @@ pub(super) async fn page(
     let limit = listing::limit(wanted.limit.as_deref())?;
     let (mut range, prefix) = first_range(wanted)?;
     let (mut entries, mut bytes) = (Vec::new(), 0);
-    let service = in_flight.counting(app.service());
+    let service = in_flight.counting(&app.service());
     let after = loop {
         range.limit = READ_MAX.min(limit - entries.len()) as i64;
         let (read, revision) = service.range(range.clone()).await.map_err(unread)?;

@@ -82,8 +82,9 @@ pub(super) async fn take(
     wanted: Wanted,
 ) -> Result<Json<HeldLock>, Refusal> {
     let time = Duration::from_millis(wanted.wait_ms) + GRACE;
-    let waiting = app.service().wait(wanted.clone());
-    let permit = Permit::new(app, client);
+    let service = app.service();
+    let waiting = service.wait(wanted.clone());
+    let permit = Permit::judged(app, client);
     let standing = permit.wait_for(timeout(time, waiting)).await?;
     let standing = standing.map_err(|_| held(&name, b""))?.map_err(unwritten)?;
     if !standing.is_held {
@@ -112,7 +113,7 @@ pub(super) async fn change(
         }],
         failure: Vec::new(),
     };
-    let done = transact(app.service(), txn, once).await?;
+    let done = transact(&app.service(), txn, once).await?;
     let revision = number(done.revision);
     Ok(done.succeeded.then_some(Revision { revision }))
 }
@@ -166,13 +167,14 @@ pub(super) async fn look(
         wait_ms,
     };
     let time = Duration::from_millis(wait_ms) + GRACE;
-    let looking = timeout(time, app.service().look(looked.clone()));
-    let queue = Permit::new(app, client).wait_for(looking).await?;
+    let service = app.service();
+    let looking = timeout(time, service.look(looked.clone()));
+    let queue = Permit::judged(app, client).wait_for(looking).await?;
     let queue = match queue {
         Ok(queue) => queue.map_err(unread)?,
         Err(_) => {
             looked.wait_ms = 0;
-            app.service().look(looked).await.map_err(unread)?
+            service.look(looked).await.map_err(unread)?
         }
     };
     Ok(Json(shown(queue, now_ms())))

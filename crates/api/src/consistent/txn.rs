@@ -84,7 +84,7 @@ pub(crate) async fn txn(
         failure: all(sent.failure, operation)?,
     };
     let reads = is_read_only(&txn);
-    let done = transact(&in_flight.counting(app.service()), txn, once).await?;
+    let done = transact(&in_flight.counting(&app.service()), txn, once).await?;
     let found = done.results.iter().flat_map(|result| match result {
         Outcome::Range(range) => &range.kvs[..],
         _ => &[],

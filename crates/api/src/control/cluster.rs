@@ -7,6 +7,7 @@ use axum::extract::State;
 use dui_client::{ClusterStatus, NodeStatus};
 use dui_node::core::NodeId;
 
+use crate::access::openness;
 use crate::app::App;
 use crate::control::status;
 use crate::exchange::answer::Json;
@@ -59,9 +60,13 @@ pub(crate) async fn cluster(State(app): State<App>) -> Result<Json<ClusterStatus
 /// Answers status queries with the status of this node, until this node stops.
 /// `GET /v1/cluster` sends these queries, so you must run this task on each node.
 pub async fn tell_status(app: App) {
+    tokio::join!(answer(&app), openness::serve(&app));
+}
+
+async fn answer(app: &App) {
     let mut queries = app.handle().answer_queries(Some(QUERY.into()));
     while let Some(query) = queries.next().await {
-        if let Ok(status) = status::of(&app).await {
+        if let Ok(status) = status::of(app).await {
             let status = NodeStatus {
                 // Omit the list of discovery providers, so that the answer fits into the limit of 8
                 // KiB.

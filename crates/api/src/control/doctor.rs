@@ -11,6 +11,7 @@ use dui_node::health::{Condition, Severity};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
+use crate::access::openness;
 use crate::app::App;
 use crate::exchange::answer::Json;
 use crate::exchange::ask::{ask, ask_within};
@@ -52,9 +53,13 @@ pub(crate) async fn doctor(
     Query(query): Query<DoctorQuery>,
 ) -> Result<Json<Diagnosis>, Refusal> {
     let places = places(query.join.as_deref().unwrap_or_default())?;
-    let found = ask_within(TIMEOUT, app.handle().examine(&places)).await?;
+    let examining = ask_within(TIMEOUT, app.handle().examine(&places));
+    let (found, open) = tokio::join!(examining, openness::findings(&app));
+    let mut found = diagnosis(&found?);
+    found.healthy &= open.is_empty();
+    found.findings.extend(open);
     let health = ask(app.handle().cluster_health()).await?;
-    Ok(Json(with_health(diagnosis(&found), health.conditions)))
+    Ok(Json(with_health(found, health.conditions)))
 }
 
 fn with_health(mut found: Diagnosis, conditions: Vec<Condition>) -> Diagnosis {

@@ -3,9 +3,12 @@
 use axum::extract::State;
 use axum::http::StatusCode;
 use dui_client::{EventList, Problem, UserEvent};
+use dui_kv::{Keys, Level};
 use dui_node::HandleError;
 use dui_node::core::PublishError;
 
+use crate::access::auth::Principal;
+use crate::access::permission::check_key;
 use crate::app::App;
 use crate::control::convert;
 use crate::exchange::answer::Json;
@@ -36,9 +39,11 @@ pub(crate) const PAYLOAD_BYTES_MAX: usize = 8 * 1024;
 )]
 pub(crate) async fn publish(
     State(app): State<App>,
+    client: Principal,
     Segment(name): Segment,
     Body(payload): Body,
 ) -> Result<(StatusCode, Json<UserEvent>), Refusal> {
+    check_key(&app, &client, Level::Write, &name)?;
     let event = ask(app.handle().publish(name, payload.into_vec())).await?;
     Ok((StatusCode::CREATED, Json(convert::user_event(event))))
 }
@@ -53,8 +58,12 @@ pub(crate) async fn unnamed() -> Refusal {
     get, path = "/v1/events", operation_id = "listEvents", tag = "events",
     responses((status = 200, body = EventList, description = "The events"), Always)
 )]
-pub(crate) async fn all(State(app): State<App>) -> Result<Json<EventList>, Refusal> {
-    kept(&app, |_| true).await
+pub(crate) async fn all(
+    State(app): State<App>,
+    client: Principal,
+) -> Result<Json<EventList>, Refusal> {
+    let readable = client.rights().readable();
+    kept(&app, |name| readable.covers(Keys::One(name.as_bytes()))).await
 }
 
 /// The events with this name that the node still keeps, oldest first.
@@ -69,8 +78,10 @@ pub(crate) async fn all(State(app): State<App>) -> Result<Json<EventList>, Refus
 )]
 pub(crate) async fn named(
     State(app): State<App>,
+    client: Principal,
     Segment(name): Segment,
 ) -> Result<Json<EventList>, Refusal> {
+    check_key(&app, &client, Level::Read, &name)?;
     kept(&app, |event_name| event_name == name).await
 }
 

@@ -143,7 +143,8 @@ pub(crate) async fn manager(app: &App, text: &str) -> Result<core::Member, Refus
 
 /// Sends the operation to the leader.
 pub(crate) async fn operate(app: &App, operation: Operation) -> Result<(), Refusal> {
-    let operated = app.handle().operate(operation);
+    let service = app.service();
+    let operated = service.operate(operation);
     match tokio::time::timeout(OPERATE_TIMEOUT, operated).await {
         Ok(done) => done.map_err(Refusal::from),
         Err(_) => Err(Refusal::new(

@@ -1,14 +1,19 @@
 //! Members: shows the member list of this node, lets the node leave, and removes
 //! members.
 
+use std::time::Duration;
+
 use axum::extract::State;
 use dui_client::{Code, Discovery, LeaveOutcome, Member, MemberList, MemberState, Problem};
 use dui_client::{SelfInfo, Why};
+use dui_kv::Level;
+use dui_node::service::Error;
 use dui_node::{Tags, core};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
 use crate::app::App;
+use crate::consistent::unread;
 use crate::control::convert;
 use crate::control::resolve::{self, Preference, find};
 use crate::exchange::answer::Json;
@@ -16,6 +21,9 @@ use crate::exchange::ask::ask;
 use crate::exchange::extract::{Query, Segment, switch};
 use crate::exchange::openapi::{Always, NotOneMember};
 use crate::exchange::refusal::Refusal;
+
+/// How long a node waits for the managers to allow its client to forget a member.
+const APPROVAL_MAX: Duration = Duration::from_secs(2);
 
 type Answer<T> = Result<Json<T>, Refusal>;
 
@@ -173,14 +181,34 @@ pub(crate) async fn forget(
 ) -> Answer<Member> {
     let force = switch("force", query.force.as_deref())?;
     let id = resolve::find_id(&app, &text, Preference::Gone).await?;
-    // A successful response tells the client that the removal is permanent. So wait until the
-    // removal of the member is stored on disk.
-    let forgotten = app.handle().forget(id, force).await?;
-    let Some(member) = forgotten else {
+    let Some(member) = forgotten(&app, id, force).await? else {
         return Ok(Json(convert::unlisted(id)));
     };
     let tags = tags(&app, id).await?;
     Ok(Json(convert::member(&member, tags)))
+}
+
+/// Forgets a member, and waits until that is stored on disk. Returns its last known state.
+async fn forgotten(
+    app: &App,
+    id: core::NodeId,
+    force: bool,
+) -> Result<Option<core::Member>, Refusal> {
+    let (node, service) = (app.handle(), app.service());
+    if node.demands_proof() && !node.holds_managers_key() {
+        let members = ask(node.members()).await?;
+        service.forget(id, force).await?;
+        return Ok(members.into_iter().find(|member| member.id == id));
+    }
+    // Members must be removable without a leader, so only a refusal of the managers stops this.
+    if node.consistent().has_copy() || ask(node.leader()).await?.leader.is_some() {
+        let service = service.with_timeout(APPROVAL_MAX);
+        let approved = service.require(Level::Admin, &format!("forget {id}")).await;
+        if let Err(error @ Error::Denied(_)) = approved {
+            return Err(unread(error));
+        }
+    }
+    Ok(node.forget(id, force).await?)
 }
 
 /// Converts members, and adds their tags.

@@ -12,5 +12,6 @@ mod managers_keys;
 pub(crate) mod members;
 pub(crate) mod recover;
 pub(crate) mod resolve;
+pub(crate) mod rights;
 pub(crate) mod status;
 pub(crate) mod views;

@@ -10,6 +10,7 @@ use axum::response::IntoResponse;
 use dui_client::{Abandoned, Code, GivenUp, Problem, Recovered, RecoveredCluster, SharedChoice};
 use dui_etcd::{Problem as EtcdProblem, is_snapshot};
 use dui_kv::ADOPTED_REVISION_MAX;
+use dui_kv::Level;
 use dui_node::consensus::backup::{Backup, BadBackup, Loading, is_backup};
 use dui_node::{NotDone, core};
 use futures_util::StreamExt;
@@ -23,6 +24,7 @@ use utoipa::{IntoParams, ToSchema};
 use crate::access::auth::Principal;
 use crate::access::permit::Permit;
 use crate::app::App;
+use crate::consistent::unread;
 use crate::exchange::answer::Json;
 use crate::exchange::ask::ask;
 use crate::exchange::body::Parts;
@@ -200,7 +202,12 @@ pub(crate) async fn backup(
     if let Some(why) = ask(app.handle().leader()).await?.why {
         return Err(NotDone::new("no_leader", why).into());
     }
-    let pieces = app.etcd().backup().await.map_err(|status| {
+    app.service()
+        .require(Level::Admin, "")
+        .await
+        .map_err(unread)?;
+    let etcd = app.etcd().clone().acting_for(app.client());
+    let pieces = etcd.backup().await.map_err(|status| {
         let detail = format!(
             "the leader did not send a backup ({}): try again, or send the request to the leader itself (see GET /v1/leader)",
             status.message()

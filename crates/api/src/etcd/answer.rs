@@ -118,7 +118,7 @@ impl Answer {
 impl Client {
     fn permit(&self) -> Option<Permit> {
         let principal = self.principal.clone()?;
-        Some(Permit::new(&self.app, principal))
+        Some(Permit::judged(&self.app, principal))
     }
 
     /// Resolves when this client's stream must be closed. The handler also uses this

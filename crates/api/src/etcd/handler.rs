@@ -18,7 +18,7 @@ use super::call::{Call, Protocol};
 use super::received::Received;
 use crate::access::auth::Principal;
 use crate::access::permission::Needs;
-use crate::access::sender::{client, peer};
+use crate::access::sender::{client, identity, peer};
 use crate::app::App;
 use crate::exchange::body;
 use crate::exchange::in_flight::InFlight;
@@ -65,13 +65,9 @@ pub(crate) async fn handle(
     }
     // `Etcd` needs the client for its share of the memory, and the address for a login.
     let consumer = in_flight.clone().and_then(InFlight::into_client);
-    let for_caller = (consumer.is_some() || access == Access::Anyone).then(|| {
-        app.etcd().for_caller(Caller {
-            consumer,
-            address: peer(&request),
-        })
-    });
-    let etcd = for_caller.as_ref().unwrap_or_else(|| app.etcd());
+    let address = peer(&request);
+    let etcd = app.etcd().for_caller(Caller { consumer, address });
+    let etcd = etcd.acting_for(identity(request.extensions()));
     let bytes_max = app.handle().request_limits().message_bytes();
     let request = request.map(|body| Received::new(body, call, in_flight.clone(), bytes_max));
     let answering = async {

@@ -67,6 +67,28 @@ pub(crate) fn short(text: &str) -> String {
     text.chars().take(128).collect()
 }
 
+impl Refusal {
+    /// The refusal for a client that the managers have denied with this code.
+    pub(crate) fn denied(code: &str) -> Option<Self> {
+        let all = [
+            (
+                Code::NoToken,
+                "the managers serve no client without a token: send a token of their token file, or that of a login; a certificate counts only at a manager; for workers' clients without a token, see --forwarded-role",
+            ),
+            (
+                Code::WrongToken,
+                "the managers do not know this token: add its line to their token file, or log in again",
+            ),
+            (
+                Code::RoleTooLow,
+                "the managers do not allow this client this request: \"dui rights\" shows its role and its keys",
+            ),
+        ];
+        let found = all.into_iter().find(|(known, _)| known.as_str() == code);
+        found.map(|(code, detail)| Self::new(code, detail))
+    }
+}
+
 impl From<HandleError> for Refusal {
     fn from(error: HandleError) -> Self {
         let code = match &error {
@@ -140,7 +162,14 @@ impl From<NotDone> for Refusal {
     /// error code that this node does not know. So the error message of the leader is passed on
     /// unchanged.
     fn from(NotDone { code, why }: NotDone) -> Self {
+        if let Some(denied) = Self::denied(&code) {
+            return denied;
+        }
         let of_managers = [
+            Code::UnknownMember,
+            Code::MemberAlive,
+            Code::ForgetSelf,
+            Code::ForgottenFull,
             Code::NotAManager,
             Code::NotAVoter,
             Code::ServesNoApi,

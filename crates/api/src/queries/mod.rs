@@ -10,12 +10,14 @@ use axum::http::StatusCode;
 use dui_client::{
     Code, NextQuery, Problem, QueryAnswer, QueryResult, SilentMember, parse_duration,
 };
+use dui_kv::Level;
 use dui_node::core::{Member, MemberState, NodeId};
 use dui_node::{Answer, QUERY_TIME_MAX};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
 use crate::access::auth::Principal;
+use crate::access::permission::check_key;
 use crate::access::permit::Permit;
 use crate::app::App;
 use crate::exchange::answer::Json;
@@ -76,12 +78,14 @@ pub(crate) struct NextOptions {
 )]
 pub(crate) async fn query(
     State(app): State<App>,
+    client: Principal,
     Segment(name): Segment,
     Query(options): Query<AskQuery>,
     in_flight: InFlight,
     Body(payload): Body,
 ) -> Result<Json<QueryResult>, Refusal> {
     check(&name)?;
+    check_key(&app, &client, Level::Write, &name)?;
     let time = time(options.timeout.as_deref(), TIME)?;
     let tags = tags(options.tag.as_deref().unwrap_or_default())?;
     let members = live(&app).await?;
@@ -120,6 +124,7 @@ pub(crate) async fn next(
     Query(options): Query<NextOptions>,
 ) -> Result<Json<NextQuery>, Refusal> {
     check(&name)?;
+    check_key(&app, &client, Level::Write, &name)?;
     let wait = time(options.timeout.as_deref(), WAIT)?;
     let next = app.taken().next(app.handle(), &name, wait);
     let query = Permit::new(&app, client).wait_for(next).await??;
@@ -143,10 +148,14 @@ pub(crate) async fn next(
 )]
 pub(crate) async fn answer(
     State(app): State<App>,
+    client: Principal,
     Segment(id): Segment,
     Body(payload): Body,
 ) -> Result<StatusCode, Refusal> {
     let number = id.parse().ok();
+    if let Some(name) = number.and_then(|number| app.taken().name_of(number)) {
+        check_key(&app, &client, Level::Write, &name)?;
+    }
     if number.is_some_and(|number| app.taken().answer(number, payload.into_vec())) {
         return Ok(StatusCode::NO_CONTENT);
     }

@@ -90,6 +90,13 @@ impl Taken {
         asked
     }
 
+    /// The name of a query that a program has fetched.
+    pub(super) fn name_of(&self, number: u64) -> Option<String> {
+        lock(&self.open)
+            .get(&number)
+            .map(|query| query.name.clone())
+    }
+
     /// Answers a query. Returns `false` if the query has timed out, or if no program has
     /// fetched it from this node.
     pub(super) fn answer(&self, number: u64, payload: Vec<u8>) -> bool {

@@ -2,6 +2,7 @@
 
 use axum::extract::State;
 use dui_client::{Batch, BatchResults, Code, Operation, OperationKind, Problem, Written};
+use dui_kv::Level;
 use dui_node::core::EntryKey;
 use dui_node::{SharedEntry, SharedWrite};
 use serde::{Deserialize, Serialize, Serializer};
@@ -11,6 +12,7 @@ use super::entry_json::{EntryJson, json_bytes, text_bytes};
 use super::write::{Options, TTL_MAX, WriteQuery, write};
 use super::{VALUE_BYTES_MAX, outcome, owner, unknown};
 use crate::access::auth::Principal;
+use crate::access::permission::check_key;
 use crate::app::App;
 use crate::exchange::answer::Json;
 use crate::exchange::ask::ask;
@@ -112,10 +114,13 @@ pub(crate) async fn batch(
                 }
                 Err(refusal) => results[index] = failed(refusal),
             },
-            Ok(Plan::Read(key)) => {
-                keys.push(key.as_str().to_owned());
-                read.push((index, key));
-            }
+            Ok(Plan::Read(key)) => match check_key(&app, &client, Level::Read, key.as_str()) {
+                Ok(()) => {
+                    keys.push(key.as_str().to_owned());
+                    read.push((index, key));
+                }
+                Err(refusal) => results[index] = failed(refusal),
+            },
             Err(refusal) => results[index] = failed(refusal),
         }
     }

@@ -11,6 +11,7 @@ use axum::http::header::ETAG;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use dui_client::{Code, Entry, EntryList, Problem, Written};
+use dui_kv::Level;
 use dui_node::core::EntryKey;
 use dui_node::{SharedWrite, WriteFailure, WriteResult};
 use serde::Deserialize;
@@ -18,6 +19,7 @@ use utoipa::{IntoParams, ToSchema};
 
 pub use self::write::TTL_MAX;
 use crate::access::auth::Principal;
+use crate::access::permission::{check_key, check_prefix};
 use crate::app::App;
 use crate::control::convert;
 use crate::exchange::answer::Json;
@@ -62,11 +64,12 @@ pub(crate) async fn read(
     State(app): State<App>,
     Target(key): Target,
     Query(ReadQuery {}): Query<ReadQuery>,
+    client: Principal,
     in_flight: InFlight,
     request: Request,
 ) -> Answer {
     let (parts, _) = request.into_parts();
-    read_one(&app, key, &parts.headers, &in_flight).await
+    read_one(&app, &client, key, &parts.headers, &in_flight).await
 }
 
 /// A read has no parameters. This empty type makes a misspelt parameter an error.
@@ -183,19 +186,21 @@ pub(crate) async fn list(
     State(app): State<App>,
     MaybeTarget(key): MaybeTarget,
     Query(query): Query<ListQuery>,
+    client: Principal,
     in_flight: InFlight,
     request: Request,
 ) -> Answer {
     if let Some(key) = key {
         listing::refuse_any([&query.prefix, &query.limit, &query.cursor])?;
         let (parts, _) = request.into_parts();
-        return read_one(&app, key, &parts.headers, &in_flight).await;
+        return read_one(&app, &client, key, &parts.headers, &in_flight).await;
     }
     let wanted = Wanted {
         prefix: query.prefix.unwrap_or_default(),
         limit: query.limit,
         cursor: query.cursor,
     };
+    check_prefix(&app, &client, &wanted.prefix)?;
     page::page(&app, wanted, &in_flight).await
 }
 
@@ -243,7 +248,14 @@ pub(crate) async fn delete_by_query(
     delete(app, target, client, options).await
 }
 
-async fn read_one(app: &App, key: EntryKey, headers: &HeaderMap, in_flight: &InFlight) -> Answer {
+async fn read_one(
+    app: &App,
+    client: &Principal,
+    key: EntryKey,
+    headers: &HeaderMap,
+    in_flight: &InFlight,
+) -> Answer {
+    check_key(app, client, Level::Read, key.as_str())?;
     let found = ask(app.handle().entry(key.as_str().to_owned())).await?;
     let found = found.ok_or_else(|| unknown(&key))?;
     let etag = etag(found.entry.version());

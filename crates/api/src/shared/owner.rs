@@ -10,9 +10,11 @@
 //! remove a cluster key.
 
 use dui_client::Code;
+use dui_kv::Level;
 use dui_node::core::EntryKey;
 
 use crate::access::auth::{Principal, Role};
+use crate::access::permission::check_key;
 use crate::app::App;
 use crate::exchange::ask::ask;
 use crate::exchange::refusal::Refusal;
@@ -24,6 +26,7 @@ const FINGERPRINTS: &str = "dui/keys/";
 
 /// Returns a refusal if the entry belongs to a node, and the client is not allowed to write it.
 pub(super) async fn check(app: &App, client: &Principal, key: &EntryKey) -> Result<(), Refusal> {
+    check_key(app, client, Level::Write, key.as_str())?;
     if client.role() == Role::Admin || !key.as_str().starts_with(PREFIX) {
         return Ok(());
     }

@@ -94,7 +94,7 @@ impl ConsistentFeed {
             progress_notify: true,
             ..WatchCreateRequest::default()
         };
-        let service = app.service().clone().for_client(consumer);
+        let service = app.service().for_client(consumer);
         let responses = service
             .watch_stream(request)
             .await
@@ -114,8 +114,11 @@ impl ConsistentFeed {
         };
         // The first response has the revision from which the managers report
         // changes.
-        let created = feed.response().await;
-        let mut created = created.ok_or_else(unled)?;
+        let mut created = match feed.responses.next().await {
+            Some(Ok(created)) => created,
+            Some(Err(error @ Error::Denied(_))) => return Err(unread(error)),
+            _ => return Err(unled()),
+        };
         if created.canceled && created.compact_revision == 0 {
             let detail = format!("{}: watch another node", created.cancel_reason);
             return Err(Refusal::new(Code::Overloaded, detail));

@@ -26,6 +26,7 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::sse::{Event as Message, KeepAlive, Sse};
 use dui_client::{ChangeKind, Code, Forgotten, Problem, SharedChange};
+use dui_kv::{KeySet, Keys, Level};
 use dui_node::core::{Entry, Event, Member, RunId};
 use dui_node::{Account, Consumer, EventStream, Full, NodeEvent, Sequenced, Tags};
 use futures_util::{Stream, StreamExt, stream};
@@ -33,6 +34,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::IntoParams;
 
 use crate::access::auth::Principal;
+use crate::access::permission::{check_key, check_prefix};
 use crate::access::permit::Permit;
 use crate::app::{App, StreamSlot};
 use crate::consistent::convert::parse_revision;
@@ -141,7 +143,7 @@ pub(crate) async fn watch(
 ) -> Result<Sse<impl Stream<Item = Result<Message, Infallible>>>, Refusal> {
     let (seen, place) = seen(&headers)?;
     let first = parse_revision(query.rev.as_deref())?;
-    let filter = Filter::new(query)?;
+    let filter = Filter::new(query)?.of(&app, &client)?;
     let consumer = in_flight.into_client();
     let slot = app.open_stream(consumer.clone());
     let slot = slot.map_err(too_many_watchers)?;
@@ -242,6 +244,8 @@ struct Filter {
     shared: Option<String>,
     /// The key prefix of the consistent entries that the client watches.
     consistent: Option<String>,
+    /// The names of the events that the client may read.
+    readable: KeySet,
 }
 
 impl Filter {
@@ -263,7 +267,20 @@ impl Filter {
             name: query.events.filter(|name| !name.is_empty()),
             shared: query.shared,
             consistent: query.consistent,
+            readable: KeySet::ALL,
         })
+    }
+
+    /// Limits the filter to the rights of `client`. The managers check consistent entries.
+    fn of(self, app: &App, client: &Principal) -> Result<Self, Refusal> {
+        if let Some(prefix) = &self.shared {
+            check_prefix(app, client, prefix)?;
+        }
+        if let Some(name) = &self.name {
+            check_key(app, client, Level::Read, name)?;
+        }
+        let readable = client.rights().readable().clone();
+        Ok(Self { readable, ..self })
     }
 
     /// Whether the client watches members, the leader, user events or shared entries. The sequence
@@ -278,7 +295,9 @@ impl Filter {
     }
 
     fn wants_user_event(&self, name: &str) -> bool {
-        self.events && self.name.as_deref().is_none_or(|wanted| wanted == name)
+        self.events
+            && self.name.as_deref().is_none_or(|wanted| wanted == name)
+            && self.readable.covers(Keys::One(name.as_bytes()))
     }
 }
 

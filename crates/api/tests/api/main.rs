@@ -19,6 +19,7 @@ mod pressing;
 mod querying;
 mod recovering;
 mod refusals;
+mod rights;
 mod shared;
 mod story;
 mod strangers;

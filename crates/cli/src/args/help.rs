@@ -35,7 +35,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ),
     (
         "Set up programs and hosts",
-        &["context", "token", "tls", "completions", "man"],
+        &["context", "token", "rights", "tls", "completions", "man"],
     ),
 ];
 
@@ -155,8 +155,12 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ),
     (
         "token",
-        &["dui token generate --role read --name grafana --out grafana.token"],
+        &[
+            "dui token generate --role read --name grafana --out grafana.token",
+            "dui token generate --role write --name shop --prefix shop/",
+        ],
     ),
+    ("rights", &["dui rights --token-file shop.token"]),
     ("tls", &["dui tls self-signed --name dui.example"]),
     (
         "completions",

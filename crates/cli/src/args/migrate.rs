@@ -23,8 +23,9 @@ pub(crate) enum MigrateCommand {
     /// and the leases, and reports that your programs can use the destination. At the end,
     /// the command compares the source with the destination.
     ///
-    /// Keys keep their revisions, and leases their ids and remaining time. This needs the role
-    /// admin. If the command is interrupted, run it again to resume the migration.
+    /// Keys keep their revisions, and leases their ids and remaining time. Without
+    /// --prefix, users and roles move too. This needs the role admin. If the command is
+    /// interrupted, run it again to resume the migration.
     Etcd(EtcdArgs),
 }
 
@@ -61,7 +62,8 @@ pub(crate) struct EtcdArgs {
     /// PEM file with the key of --etcd-cert.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "etcd_cert")]
     pub(crate) etcd_key: Option<OsString>,
-    /// User with which to log in to etcd. It must be allowed to read all keys.
+    /// User with which to log in to etcd. It must be allowed to read all keys. Only root can move
+    /// the users.
     #[arg(
         long,
         value_name = "NAME[:PASSWORD]",

@@ -2,26 +2,51 @@
 
 use std::time::Duration;
 
-use dui_client::{Client, Error, LeaveOutcome, Probe};
+use dui_client::{Client, Code, Error, LeaveOutcome, Probe};
 
 use super::client::{client, client_of_one};
 use crate::args::{ForgetArgs, HealthArgs, LeaveArgs};
 use crate::failure::{FAILED, Failure};
-use crate::local;
 use crate::screen::Screen;
 use crate::text::Text;
+use crate::{local, owner};
 
 /// Makes the node leave its cluster. Without `--wait`, this function returns as soon as the node
 /// begins to leave.
 pub(crate) async fn leave(args: LeaveArgs) -> Result<(), Failure> {
     let client = client_of_one(&args.ask)?;
-    if args.wait {
-        return report(&left(&client).await?);
+    let asked = match args.wait {
+        true => left(&client).await.map(Some),
+        false => tokio::select! {
+            outcome = client.leave() => outcome.map(Some),
+            () = begun(&client) => Ok(None),
+        },
+    };
+    let outcome = match asked {
+        Err(refused) if lacks_right(&refused) => {
+            let leaving = owner::leave(client.address()).await.ok_or(refused)?;
+            let stopped = |_| Failure::failed("the node stopped before it had left");
+            match args.wait {
+                true => Some(leaving.outcome().await.map_err(stopped)?),
+                false => None,
+            }
+        }
+        outcome => outcome?,
+    };
+    match outcome {
+        Some(outcome) => report(&outcome),
+        None => Ok(Screen::stdout().print(&Text::line("leaving"))?),
     }
-    tokio::select! {
-        outcome = client.leave() => report(&outcome?),
-        () = begun(&client) => Ok(Screen::stdout().print(&Text::line("leaving"))?),
-    }
+}
+
+fn lacks_right(error: &Error) -> bool {
+    let codes = [
+        Code::NoToken,
+        Code::WrongToken,
+        Code::RoleTooLow,
+        Code::TokensNotRead,
+    ];
+    codes.into_iter().any(|code| error.is(code))
 }
 
 /// Asks the node to leave, and waits until it has left. A long drain time can make the request time

@@ -91,7 +91,7 @@ fn foreign(beginning: &[u8]) -> String {
 /// What a snapshot lacks, for people.
 pub(super) fn caveats(content: &SnapshotContent) -> impl Iterator<Item = &'static str> {
     let hash = "the file has no hash, so damaged values cannot be noticed";
-    let auth = "etcd's users and roles are left out: give dui a --token-file";
+    let auth = "users are enabled in this snapshot: after the restore, clients must log in";
     let caveats = [(!content.has_hash, hash), (content.has_auth, auth)];
     caveats
         .into_iter()

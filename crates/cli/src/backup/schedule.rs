@@ -12,6 +12,8 @@ use std::time::{Duration, SystemTime};
 
 use dui_api::App;
 use dui_node::Handle;
+use dui_node::kv::Level;
+use dui_node::service::Error;
 use futures_util::StreamExt;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -164,6 +166,11 @@ impl Schedule {
 /// Writes the leader's state to `path`. The disk may hang, so only other threads touch it.
 async fn save(app: &App, path: PathBuf) -> io::Result<Title> {
     let unsent = |why: &str| io::Error::other(format!("the leader did not send a backup: {why}"));
+    if let Err(Error::Denied(_)) = app.etcd().service().require(Level::Admin, "").await {
+        return Err(unsent(
+            "a worker has no right to it: set --backup-dir on a manager",
+        ));
+    }
     let mut pieces = app
         .etcd()
         .backup()

@@ -92,10 +92,10 @@ impl Gateway {
         }
     }
 
-    /// Opens a watch. It gets a new token, because etcd reports an old one only within the stream.
-    pub(super) async fn watch(&self, request: &Value) -> Result<Messages, Error> {
+    /// Opens a stream. It gets a new token, because etcd reports an old one only within the stream.
+    pub(super) async fn stream(&self, method: &str, request: &Value) -> Result<Messages, Error> {
         self.log_in().await?;
         let client = self.client.borrow().clone();
-        client.gateway_stream("watch", request).await
+        client.gateway_stream(method, request).await
     }
 }

@@ -16,6 +16,7 @@ mod gateway;
 mod leases;
 mod side;
 mod start;
+mod users;
 mod watch;
 mod wire;
 
@@ -56,6 +57,8 @@ struct Migration {
     note: Note,
     /// The destination's revision when the progress marker (`note`) was last written.
     noted: Option<i64>,
+    /// Whether users must be enabled at the destination, as they are at the source.
+    enables_users: bool,
     as_json: bool,
 }
 
@@ -70,6 +73,8 @@ enum Report {
         changed: u64,
         revision: i64,
     },
+    /// The users and roles are copied.
+    Users { users: usize, roles: usize },
     /// From now on, each new change is copied.
     Follows { revision: i64 },
     /// All changes are copied, so the client programs can switch to the destination.
@@ -120,13 +125,34 @@ impl Migration {
     async fn begin(args: &EtcdArgs) -> Result<Self, Failure> {
         let (from, mut to) = start::sides(args).await?;
         let (note, noted) = start::claim(&from, &mut to, args).await?;
-        Ok(Self {
+        let mut migration = Self {
             from,
             to,
             note,
             noted,
+            enables_users: false,
             as_json: args.json,
-        })
+        };
+        if migration.from.is_whole()
+            && let Err(failure) = migration.copy_users().await
+        {
+            start::warn(format!(
+                "users and roles are not copied, which needs root or the role admin on both sides \
+                 ({}). Create them at {} yourself, or run the command again",
+                failure.text, migration.to.name
+            ));
+        }
+        Ok(migration)
+    }
+
+    async fn copy_users(&mut self) -> Result<(), Failure> {
+        let Some(auth) = users::read(&self.from.gateway).await? else {
+            return Ok(());
+        };
+        users::write(&auth, &self.to.gateway).await?;
+        self.enables_users = auth.is_enabled();
+        let (users, roles) = (auth.users().count(), auth.roles().count());
+        self.report(&Report::Users { users, roles })
     }
 
     /// Copies all entries that the source has now.
@@ -317,6 +343,12 @@ impl Migration {
         self.to.write(&last, None, &mut self.noted).await?;
         let to_revision = self.to.header().await?.revision;
         start::warn_of_fall(revision, to_revision, self.to.name);
+        // An open destination would refuse the comparison once it has users. It serves all programs
+        // until then, and etcd's clients log in when they are told to.
+        let enables_later = self.enables_users && !users::is_closed(&self.to.gateway).await;
+        if self.enables_users && !enables_later {
+            users::enable(&self.to.gateway).await?;
+        }
         self.report(&Report::Moved {
             revision,
             to_revision,
@@ -330,6 +362,9 @@ impl Migration {
         let mut differ = 0_u64;
         while let Some(change) = difference.next().await? {
             differ += u64::from(!copied.explains(&change, (&self.from, &self.to)).await?);
+        }
+        if enables_later {
+            users::enable(&self.to.gateway).await?;
         }
         if differ > 0 {
             return Err(Failure::failed(format!(
@@ -354,6 +389,9 @@ impl Migration {
                 revision,
             } => Text::line(format!(
                 "copied   {keys} keys of {from} at revision {revision}, with {changed} changes"
+            )),
+            Report::Users { users, roles } => Text::line(format!(
+                "users    {users} with their passwords, and {roles} roles"
             )),
             Report::Follows { .. } => Text::line(format!(
                 "follows  stop the programs that write to {from}, then stop this command (^C)"
@@ -469,6 +507,7 @@ mod tests {
                 adopted: false,
             },
             noted: None,
+            enables_users: false,
             as_json: false,
         }
     }

@@ -22,7 +22,7 @@ pub(super) const TOO_LARGE: i32 = 8;
 
 /// One of the two stores of a migration. Keys that do not begin with `prefix` are ignored.
 pub(super) struct Side {
-    gateway: Gateway,
+    pub(super) gateway: Gateway,
     prefix: String,
     /// The name of this store in messages to the user: `etcd` or `dui`.
     pub(super) name: &'static str,
@@ -279,7 +279,7 @@ impl Side {
             "fragment": true,
         });
         let request = json!({"create_request": create});
-        let messages = self.gateway.watch(&request).await?;
+        let messages = self.gateway.stream("watch", &request).await?;
         Ok(Watch::new(messages, self.gateway.address()))
     }
 

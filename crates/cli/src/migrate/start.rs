@@ -155,7 +155,7 @@ pub(super) fn warn_of_fall(source: i64, destination: i64, to: &str) {
     }
 }
 
-fn warn(what: String) {
+pub(super) fn warn(what: String) {
     let text = Text::line(format!("warning: {what}"));
     let _ = io::stderr().write_all(text.as_str().as_bytes());
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use dui_node::PeerPlace;
 use dui_node::core::{ClusterName, NodeName, Role};
+use dui_node::kv::Level;
 
 use super::etcd::{ClientUrl, Interval, MinVersion, RequestBytes, TxnOps};
 use super::source::{Raw, Sourced};
@@ -175,8 +176,8 @@ settings! {
         "How often an idle watch of consistent entries is told the current revision, if it has \
          asked for that. kubeadm uses 5s. Use the same value on all managers.";
     "backup-dir" backup_dir: Option<PathBuf> = "", "DIR",
-        "Directory into which this node saves a backup at intervals, as `dui backup` does. Any \
-         node can do this. Choose another disk than that of --data-dir.";
+        "Directory into which this node saves a backup at intervals, as `dui backup` does. A worker \
+         can do this only if the --forwarded-role of the managers is admin. Choose another disk than that of --data-dir.";
     "backup-interval" backup_interval: Interval<1_000, 31> = "1h", "DURATION",
         "Time between two backups in --backup-dir.";
     "backup-keep" backup_keep: NonZeroU32 = "24", "N",
@@ -216,6 +217,11 @@ settings! {
         "File with the tokens of the HTTP API. Each line has the form role:name:hash, as printed \
          by `dui token generate`. If this flag is set, every request needs a token, and other \
          hosts can use the API. The node reloads the file when the file changes.";
+    "forwarded-role" forwarded_role: Option<Level> = "", "ROLE",
+        "On a manager: the role of a request that a worker forwards without a valid token. One of \
+         \"none\", \"read\", \"write\" and \"admin\". The default is \"none\" if the node demands \
+         the managers' proof or users are enabled, and otherwise \"admin\". Use the same value on \
+         all managers.";
     "tls-cert" tls_cert: Option<PathBuf> = "", "FILE",
         "PEM file with the certificate for the client port. If this flag is set, the client port \
          uses TLS. Put any intermediate CA certificates after the node's certificate. The node \

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use dui_node::core::{ClusterName, NodeName, Role};
+use dui_node::kv::Level;
 use dui_node::{PeerPlace, Place, PlaceError, Provider, Tags, check_tags};
 
 use crate::time::parse_duration;
@@ -274,6 +275,7 @@ macro_rules! one_of {
 }
 
 one_of!(Role: "manager" => Role::Manager, or "worker" => Role::Worker);
+one_of!(Level: "none" => Level::None, "read" => Level::Read, "write" => Level::Write, or "admin" => Level::Admin);
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

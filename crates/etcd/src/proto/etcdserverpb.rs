@@ -1,6 +1,6 @@
-//! Etcdserverpb: the messages for members, maintenance and logins.
+//! Etcdserverpb: the messages for members, maintenance, logins, users and roles.
 
-use dui_kv::Header;
+use dui_kv::{Header, Permission};
 use prost::Message;
 
 // --- cluster ---
@@ -94,7 +94,7 @@ pub(crate) struct MoveLeaderRequest {
     pub(crate) target_id: u64,
 }
 
-// --- tokens ---
+// --- logins, users and roles ---
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct AuthStatusResponse {
@@ -102,6 +102,8 @@ pub(crate) struct AuthStatusResponse {
     pub(crate) header: Option<Header>,
     #[prost(bool, tag = "2")]
     pub(crate) enabled: bool,
+    #[prost(uint64, tag = "3")]
+    pub(crate) revision: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -118,4 +120,65 @@ pub(crate) struct AuthenticateResponse {
     pub(crate) header: Option<Header>,
     #[prost(string, tag = "2")]
     pub(crate) token: String,
+}
+
+/// A request that names a user or a role.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Named {
+    #[prost(string, tag = "1")]
+    pub(crate) name: String,
+}
+
+/// A response that lists users or roles.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Names {
+    #[prost(message, optional, tag = "1")]
+    pub(crate) header: Option<Header>,
+    #[prost(string, repeated, tag = "2")]
+    pub(crate) names: Vec<String>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Permissions {
+    #[prost(message, optional, tag = "1")]
+    pub(crate) header: Option<Header>,
+    #[prost(message, repeated, tag = "2")]
+    pub(crate) permissions: Vec<Permission>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct UserAddRequest {
+    #[prost(string, tag = "1")]
+    pub(crate) name: String,
+    #[prost(string, tag = "2")]
+    pub(crate) password: String,
+    #[prost(message, optional, tag = "3")]
+    pub(crate) options: Option<UserOptions>,
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct UserOptions {
+    #[prost(bool, tag = "1")]
+    pub(crate) no_password: bool,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ChangePasswordRequest {
+    #[prost(string, tag = "1")]
+    pub(crate) name: String,
+    #[prost(string, tag = "2")]
+    pub(crate) password: String,
+    /// A bcrypt hash in base64.
+    #[prost(string, tag = "3")]
+    pub(crate) hash: String,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct RevokePermissionRequest {
+    #[prost(string, tag = "1")]
+    pub(crate) role: String,
+    #[prost(bytes = "vec", tag = "2")]
+    pub(crate) key: Vec<u8>,
+    #[prost(bytes = "vec", tag = "3")]
+    pub(crate) range_end: Vec<u8>,
 }

@@ -1,13 +1,14 @@
 //! Buckets: the content of the database file. An etcd 3.5 server with the same entries
 //! would have the same content in its file.
 //!
-//! The buckets for members, users and alarms are empty. Etcd fills these buckets itself when it
+//! The buckets for members and alarms are empty. Etcd fills these buckets itself when it
 //! restores a cluster from the file.
 
 use std::borrow::Cow;
 use std::iter;
+use std::sync::Arc;
 
-use dui_kv::{AllVersions, Record, Store};
+use dui_kv::{AllVersions, Auth, Record, Store};
 use prost::Message;
 
 /// The names of all buckets, sorted.
@@ -30,6 +31,7 @@ pub(super) struct Buckets {
     versions: AllVersions,
     leases: Vec<Lease>,
     compacted: i64,
+    auth: Arc<Auth>,
 }
 
 /// Etcd's message `Lease`. After a restore, each lease is reset to its full time to live.
@@ -57,6 +59,7 @@ impl Buckets {
             versions: store.versions(),
             leases,
             compacted: store.compacted(),
+            auth: store.auth().clone(),
         }
     }
 
@@ -69,9 +72,37 @@ impl Buckets {
         match bucket {
             "key" => Box::new(self.versions.iter_from(skipped).map(Record::as_stored)),
             "lease" => Box::new(self.leases.iter().skip(skipped).map(Lease::as_stored)),
+            "auth" => Box::new(self.auth().into_iter().skip(skipped)),
+            "authRoles" => Box::new(
+                self.auth
+                    .roles()
+                    .skip(skipped)
+                    .map(|it| named(&it.name, it)),
+            ),
+            "authUsers" => Box::new(
+                self.auth
+                    .users()
+                    .skip(skipped)
+                    .map(|it| named(&it.name, it)),
+            ),
             "meta" => Box::new(self.compaction().into_iter().skip(skipped)),
             _ => Box::new(iter::empty()),
         }
+    }
+
+    /// Whether users are enabled, and their revision. Empty if there have never been any.
+    fn auth(&self) -> Vec<Item<'_>> {
+        if !self.auth.is_used() {
+            return Vec::new();
+        }
+        let (is_enabled, revision) = (self.auth.is_enabled(), self.auth.revision());
+        vec![
+            ("authEnabled".into(), vec![u8::from(is_enabled)].into()),
+            (
+                "authRevision".into(),
+                revision.to_be_bytes().to_vec().into(),
+            ),
+        ]
     }
 
     /// The items that describe the last compaction. They belong to the bucket `meta`. Empty if
@@ -84,6 +115,10 @@ impl Buckets {
         let item = |key: &str| -> Item<'_> { (key.into(), revision.clone().into()) };
         vec![item("finishedCompactRev"), item("scheduledCompactRev")]
     }
+}
+
+fn named<'a>(name: &str, message: &impl Message) -> Item<'a> {
+    (name.into(), message.encode_to_vec().into())
 }
 
 impl Lease {

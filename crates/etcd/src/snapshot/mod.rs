@@ -14,7 +14,7 @@ mod read;
 mod tests;
 
 use bytes::Bytes;
-use dui_kv::{Header, Store};
+use dui_kv::{Header, Level, Store};
 use futures_util::{TryStreamExt, stream};
 use prost::Message;
 use ring::digest::{Context, SHA256};
@@ -33,6 +33,7 @@ const PIECE_BYTES: usize = 32 * 1_024;
 /// Generates the file from this node's copy of the store, and sends it in many responses.
 /// The last response has the hash of the file.
 pub(crate) async fn snapshot(etcd: &Etcd, _request: Bytes) -> Result<Responses, Status> {
+    etcd.require(Level::Admin, "snapshot").await?;
     let store = etcd.copy()?;
     let header = Header {
         revision: store.revision(),

@@ -1,4 +1,4 @@
-//! Read: the entries and leases in a snapshot of etcd 3.4 or 3.5, or in its file `member/snap/db`.
+//! Read: the entries, leases and users in a snapshot of etcd 3.4 or 3.5, or in its file `member/snap/db`.
 //!
 //! The bucket `key` has all versions in the order of their revisions. Only the last version of each
 //! key is kept, because a restore compacts the past anyway.
@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::io::{Read, Seek, SeekFrom};
 
-use dui_kv::{ADOPTED_REVISION_MAX, AdoptedLease, Entry, Store};
+use dui_kv::{ADOPTED_REVISION_MAX, AUTH_BYTES_MAX, AdoptedLease, Auth, Entry, Role, Store, User};
 use prost::Message;
 use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
 
@@ -16,7 +16,14 @@ use super::pages::{Database, META_BYTES, is_snapshot};
 /// The pages fill a multiple of this many bytes. What follows them is the hash.
 const SECTOR_BYTES: u64 = 512;
 /// The buckets that matter.
-const BUCKETS: [&[u8]; 4] = [b"auth", b"key", b"lease", b"meta"];
+const BUCKETS: [&[u8]; 6] = [
+    b"auth",
+    b"authRoles",
+    b"authUsers",
+    b"key",
+    b"lease",
+    b"meta",
+];
 
 /// A file that `etcdctl snapshot save` has written.
 #[derive(Debug)]
@@ -26,11 +33,11 @@ pub struct SnapshotFile<F>(pub F);
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct SnapshotContent {
-    /// The newest version of each key, and the leases.
+    /// The newest version of each key, the leases, and the users and roles.
     pub store: Store,
     /// Whether the file ends with a hash. A copy of `member/snap/db` has none.
     pub has_hash: bool,
-    /// Whether etcd has demanded logins. Its users and roles are not read.
+    /// Whether etcd has demanded logins.
     pub has_auth: bool,
 }
 
@@ -42,6 +49,9 @@ struct Found {
     /// The key of the latest version in the bucket `key`.
     last: Vec<u8>,
     has_auth: bool,
+    auth_revision: u64,
+    users: Vec<User>,
+    roles: Vec<Role>,
 }
 
 impl<F: Read + Seek> SnapshotFile<F> {
@@ -49,7 +59,24 @@ impl<F: Read + Seek> SnapshotFile<F> {
     ///
     /// # Errors
     /// [`BadSnapshot`]. A foreign file is refused from its first bytes.
-    pub fn read(self, mut progress: impl FnMut(f64)) -> Result<SnapshotContent, BadSnapshot> {
+    pub fn read(self, progress: impl FnMut(f64)) -> Result<SnapshotContent, BadSnapshot> {
+        self.read_some(|_| true, progress)
+    }
+
+    /// Reads only the users and roles. It needs no memory for the entries.
+    ///
+    /// # Errors
+    /// [`BadSnapshot`].
+    pub fn read_auth(self) -> Result<Auth, BadSnapshot> {
+        let content = self.read_some(|bucket| bucket.starts_with(b"auth"), |_| {})?;
+        Ok(Auth::clone(content.store.auth()))
+    }
+
+    fn read_some(
+        self,
+        is_wanted: fn(&[u8]) -> bool,
+        mut progress: impl FnMut(f64),
+    ) -> Result<SnapshotContent, BadSnapshot> {
         let Self(mut file) = self;
         let mut beginning = Vec::new();
         file.rewind()?;
@@ -72,7 +99,7 @@ impl<F: Read + Seek> SnapshotFile<F> {
             return Err(BadSnapshot::Foreign);
         }
         let (all, mut done) = (database.length() as f64, 0);
-        for (name, bucket) in buckets {
+        for (name, bucket) in buckets.into_iter().filter(|(name, _)| is_wanted(name)) {
             database.items(&bucket, &mut |key, value, _| {
                 done += key.len() + value.len();
                 progress(done as f64 / all / 2.0);
@@ -85,8 +112,18 @@ impl<F: Read + Seek> SnapshotFile<F> {
             _ => return Err(Damaged("it ends in the middle of a page")),
         }
         let store = Store::of(found.revision, found.entries, &found.leases);
+        let store = store.map_err(|_| Damaged("an entry or a lease has impossible numbers"))?;
+        let auth = Auth::of(
+            found.has_auth,
+            found.auth_revision,
+            found.users,
+            found.roles,
+        );
+        if auth.bytes() > AUTH_BYTES_MAX {
+            return Err(Damaged("its users and roles have more than 4 MiB"));
+        }
         Ok(SnapshotContent {
-            store: store.map_err(|_| Damaged("an entry or a lease has impossible numbers"))?,
+            store: store.with_auth(auth),
             has_hash: hash_bytes > 0,
             has_auth: found.has_auth,
         })
@@ -107,6 +144,19 @@ impl Found {
                 self.revision = self.revision.max(revision_in(value)?);
             }
             (b"auth", b"authEnabled") => self.has_auth = value == [1],
+            (b"auth", b"authRevision") => {
+                self.auth_revision = value.try_into().map_or(0, u64::from_be_bytes);
+            }
+            (b"authUsers", _) => {
+                let user = User::decode(value);
+                self.users
+                    .push(user.map_err(|_| Damaged("a user is not readable"))?);
+            }
+            (b"authRoles", _) => {
+                let role = Role::decode(value);
+                self.roles
+                    .push(role.map_err(|_| Damaged("a role is not readable"))?);
+            }
             _ => {}
         }
         Ok(())

@@ -345,12 +345,25 @@ impl Replica {
 
     /// Writes a change, and waits until this manager has applied it.
     pub(crate) async fn write(&self, change: Change) -> Result<Response, Error> {
-        // A client cannot make an adoption by itself: the service refuses each put without a key.
-        if !change.is_adoption() {
+        self.write_if(change, |_, _| Ok(())).await
+    }
+
+    /// Like [`Self::write`], if `permit` agrees. It sees the users as they are at the change's place
+    /// in the log: a change of users takes all the room, so no other change is in progress with it.
+    pub(crate) async fn write_if(
+        &self,
+        mut change: Change,
+        permit: impl FnOnce(&Store, &mut Change) -> Result<(), Error>,
+    ) -> Result<Response, Error> {
+        // A client cannot make these by itself: the service refuses each write without a key.
+        if !change.is_adoption() && !change.is_auth() {
             change.check_within(self.tuning.limits())?;
         }
         let group = self.led_group()?;
-        let kib = change.encoded_len() / 1_024 + 1;
+        let kib = match change.is_auth() {
+            true => ROOM_KIB,
+            false => change.encoded_len() / 1_024 + 1,
+        };
         // The semaphore is never closed, so `acquire_many` cannot fail.
         let is_alone = self.room.available_permits() == ROOM_KIB;
         let _room = self.room.acquire_many(kib.min(ROOM_KIB) as u32).await;
@@ -360,6 +373,7 @@ impl Replica {
             // only one disk sync, and one request to each follower.
             tokio::task::yield_now().await;
         }
+        permit(&entries_of(&group), &mut change)?;
         let admitting = self.admission().admit(&group, &change, || self.now_ms());
         let _space = admitting.await?.ok_or(dui_kv::Error::NoSpace)?;
         self.propose(&group, change).await

@@ -156,7 +156,10 @@ impl Handle {
         let own = self.this().await.map_err(|_| stopped())?.member.id;
         let request = ManagerRequest::Rpc(own, Request::Backup(group.cluster()));
         match self.managers.request(request).await {
-            Some(Reply::Backup(backup)) => Ok(*backup),
+            Some(Reply::Backup(backup)) => Ok(Backup {
+                state: backup.state.without_secrets(),
+                ..*backup
+            }),
             Some(Reply::Response(Response::Refused { code, why })) => Err(NotDone { code, why }),
             _ => Err(stopped()),
         }

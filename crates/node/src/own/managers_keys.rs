@@ -78,7 +78,7 @@ impl Handle {
             // The open connections may have this node's proof by an old key, or none.
             rpc.inspect(|rpc| rpc.reconnect());
         });
-        replaced.await
+        replaced.await.map(|()| self.review_rights())
     }
 
     /// Asks these members for their managers' keys, and waits at most 2 s. The result lacks those

@@ -97,6 +97,7 @@ impl RpcClient {
     pub(crate) async fn tunnel(&self, kind: Kind, to: NodeId) -> Result<Tunnel, Unreached> {
         let shared = self.0.clone();
         let ends = shared.ends(to).await?;
+        let has_signed = shared.prover.security.managers.borrow().signer().is_some();
         let Greeted {
             socket,
             sealing,
@@ -110,6 +111,8 @@ impl RpcClient {
                 _ = dropped => {}
                 () = prover.security.removed(key) => {}
                 () = prover.outdated(shown, true) => {}
+                // The other side takes this node for a worker as long as the tunnel lasts.
+                () = prover.can_sign(), if !has_signed => {}
                 () = prover.core.stopped() => {}
             }
         });

@@ -78,6 +78,13 @@ impl Prover {
         let _ = refused.await;
     }
 
+    /// Waits until this node has a private half.
+    pub(super) async fn can_sign(&self) {
+        let mut keys = self.security.managers.subscribe();
+        // The channel cannot be closed here, because `self` owns its sender.
+        let _ = keys.wait_for(|keys| keys.signer().is_some()).await;
+    }
+
     /// Waits until the managers' keys change so that the connection must end. `needed` says whether
     /// the other side has to be a manager under a demand.
     pub(super) async fn outdated(&self, shown: Shown, needed: bool) {

@@ -8,6 +8,7 @@ use tokio::time::sleep;
 
 use super::error::Error;
 use super::forward::older::OlderLeader;
+use super::rights::identity::Identity;
 use super::state::State;
 use crate::consistent::{Consistent, Replica};
 use crate::handle::Handle;
@@ -29,6 +30,8 @@ const LEADERLESS_MAX: Duration = Duration::from_secs(3);
 pub struct Service {
     pub(super) consistent: Arc<Consistent>,
     pub(super) client: Option<Consumer>,
+    /// `None` for the program that runs the node.
+    pub(super) identity: Option<Arc<Identity>>,
     pub(super) timeout: Duration,
     pub(super) is_forwarded: bool,
     pub(super) answers: Option<(Arc<Claim>, Duration)>,
@@ -40,6 +43,7 @@ impl Handle {
         Service {
             consistent: Arc::new(self.consistent()),
             client: None,
+            identity: None,
             timeout: TIME_MAX,
             answers: None,
             is_forwarded: false,
@@ -84,6 +88,11 @@ impl Service {
         }
     }
 
+    /// The client whose limits apply.
+    pub fn client(&self) -> Option<&Consumer> {
+        self.client.as_ref()
+    }
+
     /// Lets this node reach leaders of older releases, for as long as `adapter` lives.
     pub fn reach_older_leaders(&self, adapter: Weak<dyn OlderLeader>) {
         self.state().links.add_adapter(adapter);
@@ -115,11 +124,20 @@ impl Service {
         LEADERLESS_MAX.saturating_sub(self.consistent.unfollowed())
     }
 
-    /// The service for this node's own requests, which go to whichever node leads.
+    /// The service for the requests that this node makes for its caller. They go to whichever node
+    /// leads.
     pub(super) fn own(&self) -> Self {
         Self {
             is_forwarded: false,
             ..self.clone()
+        }
+    }
+
+    /// Like [`Self::own`], with the rights of this node.
+    pub(super) fn as_node(&self) -> Self {
+        Self {
+            identity: None,
+            ..self.own()
         }
     }
 

@@ -3,8 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use dui_kv::{
-    Adoption, AlarmAction, Body, Change, DeleteRangeRequest, Header, Limits, Operation, PutRequest,
-    Query, Range, RangeRequest, Record, RequestOp, Response, TxnRequest,
+    Adoption, AlarmAction, Body, Change, DeleteRangeRequest, Header, Keys, Limits, Operation,
+    PutRequest, Query, Range, RangeRequest, Record, RequestOp, Response, TxnRequest,
 };
 use prost::Message;
 use tokio::time::timeout;
@@ -115,7 +115,7 @@ impl Service {
     /// Writes on this node, as a step of a long request. Without the timeout, the write could wait
     /// for ever on a leader that has lost its majority.
     pub(super) async fn write_here(&self, change: Change) -> Result<Response, Error> {
-        let written = timeout(TIME_MAX, self.replica().write(change)).await;
+        let written = timeout(TIME_MAX, self.write_permitted(change)).await;
         written.map_err(|_| Error::TimedOut)?
     }
 
@@ -166,6 +166,11 @@ impl Service {
             Needs::Copy => self.copy()?,
             _ => self.consistent.read_here().await?,
         };
+        self.permit(&store, |rights| match &query {
+            Query::Range(it) => rights.readable().covers(Keys::new(&it.key, &it.range_end)),
+            Query::Txn(txn) => store.permits_txn(rights, txn),
+            _ => false,
+        })?;
         let answer = self.node().budget.read(store, query).await?;
         Ok(Reply::local(answer, self.header(0)?))
     }
@@ -253,7 +258,7 @@ impl Call for Adoption {
         self.check(service.limits())?;
         self.txn.normalize();
         service.copy()?.visits(&self.txn)?;
-        let response = service.replica().write(self.into_change()).await?;
+        let response = service.write_permitted(self.into_change()).await?;
         Ok(Reply::local(response, header))
     }
 }
@@ -339,6 +344,7 @@ impl Call for Write {
             Change::Txn(txn) if effect == Effect::Reads => {
                 return service.query(Query::Txn(txn), needs).await;
             }
+            // Anybody may ask, because the health check of a worker does.
             Change::Alarm(asked) if effect == Effect::Reads => {
                 let store = service.consistent.read().await?;
                 let mut alarms = store.alarms(header.member_id);
@@ -360,7 +366,7 @@ impl Call for Write {
                 if let Some(txn) = txn_in(&change) {
                     service.copy()?.visits(txn)?;
                 }
-                service.replica().write(change).await?
+                service.write_permitted(change).await?
             }
         };
         Ok(Reply::local(response, header))

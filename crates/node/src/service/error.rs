@@ -1,5 +1,6 @@
 //! Error: why a request to the service failed, and whether it may have had an effect.
 
+use dui_kv::AuthError;
 use dui_raft::group::GroupError;
 
 use crate::consistent::Failure;
@@ -42,6 +43,9 @@ pub enum Error {
     /// The node has stopped.
     #[error("the node has stopped")]
     Stopped,
+    /// The managers refuse the caller, or its change of users and roles.
+    #[error(transparent)]
+    Denied(#[from] AuthError),
     /// Any other error, such as one that only another version of dui knows.
     #[error("{message}")]
     Other {
@@ -79,6 +83,25 @@ const PLAIN: &[Error] = {
         Error::Refused(LeaseExists),
         Error::Refused(LeaseTtlTooLarge),
         Error::Refused(DoneBefore),
+        Error::Denied(AuthError::NoUser),
+        Error::Denied(AuthError::WrongToken),
+        Error::Denied(AuthError::Forbidden),
+        Error::Denied(AuthError::WrongPassword),
+        Error::Denied(AuthError::NoPassword),
+        Error::Denied(AuthError::NotEnabled),
+        Error::Denied(AuthError::NoRoot),
+        Error::Denied(AuthError::RootLacksRole),
+        Error::Denied(AuthError::UserExists),
+        Error::Denied(AuthError::UnknownUser),
+        Error::Denied(AuthError::RoleExists),
+        Error::Denied(AuthError::UnknownRole),
+        Error::Denied(AuthError::NoRole),
+        Error::Denied(AuthError::NoPermission),
+        Error::Denied(AuthError::RoleNotGranted),
+        Error::Denied(AuthError::PermissionNotGranted),
+        Error::Denied(AuthError::Invalid),
+        Error::Denied(AuthError::TooLarge),
+        Error::Denied(AuthError::BadPassword),
     ]
 };
 /// The numbers of errors between nodes. Those below 256 are the codes of [`Error::Other`].
@@ -100,6 +123,17 @@ impl Error {
                     | Self::Other { .. }
                     | Self::Refused(dui_kv::Error::DoneBefore)
             )
+    }
+
+    /// If the error refuses the caller, its code in the API and in the metrics.
+    pub fn denial(&self) -> Option<&'static str> {
+        use AuthError::{Forbidden, NoPassword, NoUser, WrongPassword, WrongToken};
+        match self {
+            Self::Denied(NoUser) => Some("no_token"),
+            Self::Denied(WrongToken | WrongPassword | NoPassword) => Some("wrong_token"),
+            Self::Denied(Forbidden) => Some("role_too_low"),
+            _ => None,
+        }
     }
 
     /// All errors that have no text of their own.

@@ -129,7 +129,7 @@ impl Service {
         self.call(LeaseQuery { id, keys }).await
     }
 
-    /// All leases.
+    /// All leases. A caller that may not read all keys gets only those with keys that it may read.
     pub async fn leases(&self) -> Result<LeaseList, Error> {
         self.call(AllLeases {}).await
     }
@@ -148,7 +148,11 @@ impl Call for LeaseIds {
 
     async fn run(self, service: &Service) -> Result<Renewed, Error> {
         // At a revision that is read after the renewal, a lease might no longer exist.
-        let header = Some(service.header(service.copy()?.revision())?);
+        let header = {
+            let (store, renewal) = (service.copy()?, Change::KeepAlive(self.clone()));
+            service.permit(&store, |rights| store.permits(rights, &renewal))?;
+            Some(service.header(store.revision())?)
+        };
         let ttls = service.replica().keep_all_alive(self.ids).await?;
         Ok(Renewed { header, ttls })
     }
@@ -167,6 +171,9 @@ impl Call for LeaseQuery {
 
     async fn run(self, service: &Service) -> Result<LeaseState, Error> {
         let (store, id) = (service.consistent.read().await?, self.id);
+        service.permit(&store, |it| {
+            !self.keys || store.is_lease_within(id, it.readable())
+        })?;
         let header = Some(service.header(store.revision())?);
         let lease = store.lease_until_removed(id, service.consistent.now_ms());
         let keys = match self.keys && lease.is_some() {
@@ -201,7 +208,14 @@ impl Call for AllLeases {
     async fn run(self, service: &Service) -> Result<LeaseList, Error> {
         let store = service.consistent.read().await?;
         let header = Some(service.header(store.revision())?);
-        let leases = move || store.leases().map(|id| LeaseId { id }).collect();
+        let keys = service.judge(store.auth())?.rights.readable().clone();
+        let leases = move || {
+            // A lease without keys may be anybody's, and whoever knows its id can revoke it.
+            let is_own =
+                |id| store.lease_keys(id).next().is_some() && store.is_lease_within(id, &keys);
+            let shown = store.leases().filter(|id| keys.is_all() || is_own(*id));
+            shown.map(|id| LeaseId { id }).collect()
+        };
         let leases = service.node().budget.pass(leases).await;
         Ok(LeaseList { header, leases })
     }

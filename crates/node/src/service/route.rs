@@ -42,7 +42,12 @@ pub(super) trait Call: Clone + Send + Sync {
     /// The request as another node gets it.
     fn encoded(&self) -> Vec<u8>;
 
-    /// Carries out the request on this node.
+    /// Whether the caller only asks who it is. A denial is then no refusal that must be counted.
+    fn is_question(&self) -> bool {
+        false
+    }
+
+    /// Checks the caller's rights, and carries out the request on this node.
     fn run(self, service: &Service) -> impl Future<Output = Result<Self::Output, Error>> + Send;
 }
 
@@ -83,6 +88,7 @@ impl Service {
             let error = match self.path(plan, is_here, tries.until).await {
                 Ok(path) => {
                     let sent = method.is_long().then(Instant::now);
+                    let is_judged_here = path.is_none();
                     let attempt = pin!(self.attempt(path, &call, plan));
                     let error = tokio::select! {
                         biased;
@@ -95,7 +101,14 @@ impl Service {
                     if sent.is_some_and(|sent| sent.elapsed() > WAIT_MIN) {
                         tries.until = Instant::now() + search;
                     }
-                    error
+                    match is_judged_here && error.denial().is_some() {
+                        true if needs == Needs::Copy && self.may_lack_user() => Error::NotLeader,
+                        true => {
+                            self.report_unless(call.is_question(), &error);
+                            error
+                        }
+                        false => error,
+                    }
                 }
                 Err(error) => error,
             };
@@ -118,7 +131,22 @@ impl Service {
         if call.plan().1 != Needs::Copy {
             self.leader(Instant::now() + ELECTION_MAX).await?;
         }
-        call.run(self).await
+        let is_question = call.is_question();
+        let answer = call.run(self).await;
+        answer.inspect_err(|error| self.report_unless(is_question, error))
+    }
+
+    fn report_unless(&self, is_question: bool, error: &Error) {
+        if !is_question {
+            self.report(error);
+        }
+    }
+
+    /// Whether the leader may know the caller, or a right of it, that this copy does not have yet.
+    fn may_lack_user(&self) -> bool {
+        !self.is_forwarded
+            && self.identity().may_be_user()
+            && matches!(self.replica().place(), Some(Place::There(_)))
     }
 
     /// The way to the node that carries out a request. `None` means this node.
@@ -180,12 +208,11 @@ impl Service {
         Plan(method, _, effect): Plan,
     ) -> Result<C::Output, Error> {
         let is_impatient = effect != Effect::Writes && !method.is_long();
-        let client = self.client.as_ref();
         let answer = match path {
             // The box keeps the deep futures of Raft out of the types of all callers.
             None => return call.clone().run(self).boxed().await,
             Some(Path::Link(link)) => {
-                let channel = link.open(method, client, is_impatient);
+                let channel = link.open(method, &self.credentials(), is_impatient);
                 channel.send(&call.encoded(), 0).await.map_err(|error| {
                     match error.is_interruption() {
                         // The leader cannot have executed a request whose end it lacks.
@@ -196,6 +223,8 @@ impl Service {
                 Encoded::receive(channel).await?
             }
             Some(Path::Older(node, adapter)) => {
+                self.check_older(method)?;
+                let client = (self.client.as_ref(), self.credentials());
                 let replaced = Box::pin(async {
                     self.consistent.other_leader(Some(Place::There(node))).await;
                     sleep(FORMER_LEADER_MAX).await;
@@ -208,6 +237,16 @@ impl Service {
             }
         };
         C::Output::receive(answer).await
+    }
+
+    /// Refuses what a leader of an older release does not know, or would allow without a check.
+    pub(super) fn check_older(&self, method: Method) -> Result<(), Error> {
+        match !method.is_about_rights() && self.identity().needs_no_check() {
+            true => Ok(()),
+            false => Err(Error::Unsupported(
+                "dui: the leader knows neither users nor prefixes of tokens: upgrade it".into(),
+            )),
+        }
     }
 
     /// Waits until a request must give up. Beyond [`TIME_MAX`], only a node with a leader waits.

@@ -7,6 +7,8 @@ use tokio::runtime::Handle;
 
 use super::forward::links::Links;
 use super::lock::order::Orders;
+use super::rights::passwords::Passwords;
+use super::rights::rules::Rules;
 use super::watch::feed::Feeds;
 use crate::managers::ManagersState;
 use crate::rpc::RpcClient;
@@ -15,6 +17,8 @@ pub(crate) struct State {
     pub(super) feeds: Feeds,
     pub(super) orders: Orders,
     pub(super) links: Links,
+    pub(super) rules: Rules,
+    pub(super) passwords: Passwords,
     /// The runtime of the node. That of a caller may shut down before the node stops.
     pub(super) runtime: Handle,
 }
@@ -30,6 +34,8 @@ impl State {
             ),
             orders: Orders::default(),
             links: Links::new(managers.replica.clone(), rpc),
+            rules: Rules::default(),
+            passwords: Passwords::new(),
             runtime: Handle::current(),
         })
     }

@@ -10,6 +10,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use dui_client::Code;
+use dui_node::core::NodeId;
+use dui_node::service::Identity;
 
 use crate::exchange::refusal::{Refusal, short};
 use crate::log_limit::LogLimit;
@@ -31,11 +33,14 @@ const REASONS: [&str; 5] = [
 #[derive(Debug, Default)]
 pub(crate) struct Failures([Reason; 5]);
 
+/// The address of a client, and the node that has forwarded its request.
+type Origin = (Option<IpAddr>, Option<NodeId>);
+
 #[derive(Debug, Default)]
 struct Reason {
     count: AtomicU64,
     /// A source is an address, with the name of its certificate if the node does not know that name.
-    log: LogLimit<(Option<IpAddr>, Option<String>)>,
+    log: LogLimit<(Origin, Option<String>)>,
 }
 
 impl Failures {
@@ -49,23 +54,27 @@ impl Failures {
     /// name if it is the cause of the refusal.
     pub(crate) fn note_with(&self, refusal: &Refusal, client: Option<IpAddr>, name: Option<&str>) {
         let name = name.filter(|_| refusal.problem().is(Code::UnknownCertificate));
-        self.count(&refusal.problem().code, client, name.map(short), None);
+        self.count(
+            &refusal.problem().code,
+            (client, None),
+            name.map(short),
+            None,
+        );
     }
 
-    /// Counts a failed login to etcd's API. A login fails if the token is wrong, or if
-    /// the user name is not the name of the token. Logs only some of these failures.
-    pub(crate) fn note_login(&self, client: Option<IpAddr>) {
-        self.count(Code::WrongToken.as_str(), client, None, None);
+    /// Counts a client that this manager has refused. It may be the client of another node.
+    pub(crate) fn note_judged(&self, reason: &str, client: &Identity) {
+        self.count(reason, (client.address(), client.forwarder()), None, None);
     }
 
     /// Counts a connection whose client certificate is not valid. Logs only some of
     /// these failures.
     pub(crate) fn note_certificate(&self, client: IpAddr, why: &impl Display) {
         let (client, why) = (client.to_canonical(), why.to_string());
-        self.count(BAD_CERTIFICATE, Some(client), None, Some(&why));
+        self.count(BAD_CERTIFICATE, (Some(client), None), None, Some(&why));
     }
 
-    fn count(&self, code: &str, client: Option<IpAddr>, name: Option<String>, why: Option<&str>) {
+    fn count(&self, code: &str, client: Origin, name: Option<String>, why: Option<&str>) {
         let mut reasons = REASONS.into_iter().zip(&self.0);
         let Some((code, reason)) = reasons.find(|(known, _)| *known == code) else {
             return;
@@ -74,7 +83,8 @@ impl Failures {
         if let Some(times) = reason.log.note(Instant::now(), (client, name.clone())) {
             tracing::warn!(
                 target: "dui", event = "auth_failed", reason = code,
-                address = client.map(display), certificate = name.as_deref(), why, times,
+                address = client.0.map(display), via = client.1.map(display),
+                certificate = name.as_deref(), why, times,
             );
         }
     }

@@ -7,10 +7,12 @@
 
 mod failures;
 mod policy;
+mod prefixes;
 mod role;
 mod tokens;
 
 pub(crate) use failures::Failures;
-pub(crate) use policy::{Policy, Principal};
+pub(crate) use policy::{Policy, Principal, User};
+pub use prefixes::BadPrefixes;
 pub use role::{Role, UnknownRole};
 pub use tokens::{BadLine, BadToken, Token, Tokens};

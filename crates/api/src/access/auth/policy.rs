@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use dui_client::Code;
+use dui_kv::{Level, Rights};
+use dui_node::service::{Granted, Identity};
 
 use super::role::Role;
 use super::tokens::{Token, Tokens};
@@ -24,12 +26,31 @@ pub(crate) enum Policy {
 /// The client that has sent a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Principal {
-    /// An unknown client. The node uses no tokens, so this client may do
-    /// everything.
+    /// An unknown client. The node uses no tokens, so only the managers can refuse it.
     Anyone,
     /// A client that has authenticated with this token, or with a certificate.
     Token(Arc<Token>),
+    /// A client that the token file does not know, but the managers do.
+    User(Arc<User>),
 }
+
+/// A user of the cluster, as the managers have described it a moment ago.
+#[derive(Debug)]
+pub(crate) struct User {
+    pub(crate) granted: Granted,
+    /// The credential by which they know it.
+    pub(crate) identity: Arc<Identity>,
+}
+
+impl PartialEq for User {
+    fn eq(&self, other: &Self) -> bool {
+        self.granted == other.granted
+    }
+}
+
+impl Eq for User {}
+
+static ALL: Rights = Rights::ALL;
 
 impl Principal {
     /// The role of the client.
@@ -37,14 +58,29 @@ impl Principal {
         match self {
             Self::Anyone => Role::Admin,
             Self::Token(token) => token.role(),
+            Self::User(user) => match user.granted.rights.level() {
+                Level::Admin => Role::Admin,
+                Level::Write => Role::Write,
+                Level::Read | Level::None => Role::Read,
+            },
         }
     }
 
-    /// The name of the client's token or certificate.
+    /// What this node allows the client.
+    pub(crate) fn rights(&self) -> &Rights {
+        match self {
+            Self::Anyone => &ALL,
+            Self::Token(token) => token.rights(),
+            Self::User(user) => &user.granted.rights,
+        }
+    }
+
+    /// The name of the client's token, certificate or user.
     pub(crate) fn name(&self) -> Option<&str> {
         match self {
             Self::Anyone => None,
             Self::Token(token) => Some(token.name()),
+            Self::User(user) => user.granted.name.as_deref(),
         }
     }
 
@@ -120,6 +156,7 @@ impl Policy {
     pub(crate) fn admits(&self, principal: &Principal) -> bool {
         match (self, principal) {
             (Self::Tokens(tokens), Principal::Token(token)) => tokens.contain(token),
+            (Self::Tokens(_), Principal::User(_)) => true,
             (Self::Tokens(_) | Self::Nobody, _) => false,
             (Self::OwnHost | Self::Everybody, _) => true,
         }

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use dui_kv::Level;
+
 /// What a client may do. Each role also allows everything that the roles before it
 /// allow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -25,6 +27,16 @@ impl Role {
             Self::Read => "read",
             Self::Write => "write",
             Self::Admin => "admin",
+        }
+    }
+}
+
+impl From<Role> for Level {
+    fn from(role: Role) -> Self {
+        match role {
+            Role::Read => Self::Read,
+            Role::Write => Self::Write,
+            Role::Admin => Self::Admin,
         }
     }
 }

@@ -9,14 +9,18 @@
 //! A line such as `read:grafana:cert` gives access to clients whose certificate has the name
 //! `grafana`. So the same file controls access by token and access by certificate. The line
 //! `read:*:cert` is for all certificates that have no line of their own.
+//! A line can end with [prefixes](super::prefixes).
 
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
 use constant_time_eq::constant_time_eq_32;
+use dui_kv::Rights;
+use dui_node::service::Granted;
 use ring::digest::{SHA256, digest};
 
+use super::prefixes::{BadPrefixes, Prefixes};
 use super::role::{Role, UnknownRole};
 
 /// The maximum number of tokens on a node. The limit keeps requests fast, because the token of each
@@ -39,6 +43,8 @@ pub struct Token {
     role: Role,
     name: Arc<str>,
     proof: Proof,
+    prefixes: Prefixes,
+    rights: Rights,
 }
 
 /// The credential that the client must present.
@@ -67,9 +73,9 @@ pub struct BadLine {
 /// user may have written a token there by mistake.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadToken {
-    /// The line does not have the three parts `role:name:hash`.
+    /// The line does not have the three parts `role:name:hash`, or its prefixes are not valid.
     #[error(
-        "it is not role:name:hash: copy the line that \"dui token generate\" prints first, not the token itself"
+        "it is not role:name:hash: copy the line that \"dui token generate\" prints first, not the token itself; only prefix=TEXT can follow, up to 64 times, without '#', and not for the role admin"
     )]
     Parts,
     /// The first part of `role:name:hash` is not a valid role.
@@ -111,11 +117,14 @@ impl Tokens {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         let mut found: Vec<(usize, Arc<Token>)> = Vec::new();
         for (number, line) in (1..).zip(text.lines()) {
+            let bad = |why| BadLine { line: number, why };
+            if Prefixes::are_cut(line) {
+                return Err(bad(BadToken::Parts));
+            }
             let line = line.split('#').next().unwrap_or_default().trim();
             if line.is_empty() {
                 continue;
             }
-            let bad = |why| BadLine { line: number, why };
             let token: Token = line.parse().map_err(bad)?;
             for (earlier, other) in &found {
                 if other.name == token.name {
@@ -143,7 +152,7 @@ impl Tokens {
     }
 
     /// Finds the token with this secret.
-    pub(super) fn find(&self, secret: &str) -> Option<Arc<Token>> {
+    pub(crate) fn find(&self, secret: &str) -> Option<Arc<Token>> {
         let hash = sha256(secret);
         let mut found = None;
         // Compare the hash with every stored hash, each in constant time. So the
@@ -160,7 +169,7 @@ impl Tokens {
 
     /// Finds the token file entry for a certificate with this name. An entry that is made from the
     /// line for every certificate has the certificate's own name, for the log and the limits.
-    pub(super) fn find_certificate(&self, name: &str) -> Option<Arc<Token>> {
+    pub(crate) fn find_certificate(&self, name: &str) -> Option<Arc<Token>> {
         let line = |name| self.certificates().find(|line| line.name() == name);
         if let Some(own) = line(name) {
             return Some(own.clone());
@@ -170,6 +179,11 @@ impl Tokens {
             token.name = name.into();
         }
         Some(Arc::new(token))
+    }
+
+    /// Whether a certificate with this name has a line of its own.
+    pub(crate) fn name_certificate(&self, name: &str) -> bool {
+        name != EVERY && self.certificates().any(|line| line.name() == name)
     }
 
     /// Whether clients can present a certificate instead of a token.
@@ -196,9 +210,7 @@ impl Token {
     ///
     /// # Errors Returns [`BadToken::Name`] if the name is not valid.
     pub fn new(role: Role, name: &str, secret: &str) -> Result<Self, BadToken> {
-        let name = checked(name)?;
-        let proof = Proof::Hash(sha256(secret));
-        Ok(Self { role, name, proof })
+        Ok(Self::of(role, checked(name)?, Proof::Hash(sha256(secret))))
     }
 
     /// Creates a token file entry that gives access to clients whose certificate has this name.
@@ -207,8 +219,46 @@ impl Token {
     /// # Errors Returns [`BadToken::Name`] if the name is not valid.
     pub fn certificate(role: Role, name: &str) -> Result<Self, BadToken> {
         let name = checked_for_certificate(name)?;
-        let proof = Proof::Certificate;
-        Ok(Self { role, name, proof })
+        Ok(Self::of(role, name, Proof::Certificate))
+    }
+
+    fn of(role: Role, name: Arc<str>, proof: Proof) -> Self {
+        Self {
+            role,
+            name,
+            proof,
+            prefixes: Prefixes::default(),
+            rights: dui_kv::Level::from(role).into(),
+        }
+    }
+
+    /// Limits the token to the keys that begin with one of these prefixes. Without any, it is for
+    /// all keys.
+    ///
+    /// # Errors
+    /// [`BadPrefixes`].
+    pub fn with_prefixes(self, prefixes: Vec<Vec<u8>>) -> Result<Self, BadPrefixes> {
+        self.limited(Prefixes::new(prefixes)?)
+    }
+
+    fn limited(self, prefixes: Prefixes) -> Result<Self, BadPrefixes> {
+        if self.role == Role::Admin && !prefixes.is_empty() {
+            return Err(BadPrefixes);
+        }
+        Ok(Self {
+            rights: Rights::new(self.role.into(), prefixes.keys(), prefixes.keys()),
+            prefixes,
+            ..self
+        })
+    }
+
+    pub(crate) fn rights(&self) -> &Rights {
+        &self.rights
+    }
+
+    /// The name and the rights, as the service takes them.
+    pub(crate) fn granted(&self) -> Granted {
+        Granted::new(self.name.clone(), self.rights.clone())
     }
 
     /// What a client with this token may do.
@@ -231,9 +281,10 @@ impl fmt::Display for Token {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}:", self.role, self.name)?;
         match &self.proof {
-            Proof::Hash(hash) => hash.iter().try_for_each(|byte| write!(f, "{byte:02x}")),
-            Proof::Certificate => f.write_str(CERTIFICATE),
+            Proof::Hash(hash) => hash.iter().try_for_each(|byte| write!(f, "{byte:02x}"))?,
+            Proof::Certificate => f.write_str(CERTIFICATE)?,
         }
+        self.prefixes.fmt(f)
     }
 }
 
@@ -241,6 +292,15 @@ impl FromStr for Token {
     type Err = BadToken;
 
     fn from_str(line: &str) -> Result<Self, BadToken> {
+        let (line, prefixes) = Prefixes::split_off(line);
+        let token = Self::unlimited(line)?;
+        let limited = prefixes.and_then(|prefixes| token.limited(prefixes));
+        limited.map_err(|_| BadToken::Parts)
+    }
+}
+
+impl Token {
+    fn unlimited(line: &str) -> Result<Self, BadToken> {
         // The name of a certificate can contain colons.
         if let Some((before, CERTIFICATE)) = line.rsplit_once(':')
             && let Some((role, name)) = before.split_once(':')
@@ -251,11 +311,9 @@ impl FromStr for Token {
         let [role, name, proof] = parts[..] else {
             return Err(BadToken::Parts);
         };
-        Ok(Self {
-            role: role.parse()?,
-            name: checked(name)?,
-            proof: Proof::Hash(decoded(proof).ok_or(BadToken::Hash)?),
-        })
+        let (role, name) = (role.parse()?, checked(name)?);
+        let hash = decoded(proof).ok_or(BadToken::Hash)?;
+        Ok(Self::of(role, name, Proof::Hash(hash)))
     }
 }
 

@@ -7,7 +7,7 @@
 //!   frame    kind 1 · channel 8 · number 8 · length 4 · body
 //!
 //!   kind     number                              body
-//!   open     the method                          the client whose limits apply
+//!   open     the method                          the credentials of the client
 //!   data     bytes of this message that follow   a part of a message
 //!   credit   bytes that may be sent in addition
 //!   end      the error, or 0                     its text
@@ -30,7 +30,6 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::time::sleep;
 
 use super::method::Method;
-use crate::limits::shares::Consumer;
 use crate::service::error::Error;
 
 /// The credit with which each side of a channel begins, and the largest body of a frame.
@@ -108,8 +107,8 @@ pub(crate) struct Channel {
     id: u64,
 }
 
-/// Takes a new request. The method is `None` if only a later version knows it.
-pub(super) type Accept<'a> = &'a (dyn Fn(Channel, Option<Method>, Option<Consumer>) + Sync);
+/// Takes a new request with its credentials. The method is `None` if only a later version knows it.
+pub(super) type Accept<'a> = &'a (dyn Fn(Channel, Option<Method>, &[u8]) + Sync);
 
 impl Link {
     pub(super) fn new() -> Arc<Self> {
@@ -128,15 +127,14 @@ impl Link {
     pub(crate) fn open(
         self: Arc<Self>,
         method: Method,
-        client: Option<&Consumer>,
+        credentials: &[u8],
         is_impatient: bool,
     ) -> Channel {
-        let client = client.map(Consumer::to_label).unwrap_or_default();
         let mut state = self.state();
         state.last_id += 1;
         let id = state.last_id;
         state.add(id, is_impatient);
-        state.push(OPEN, id, method as u64, client.as_bytes());
+        state.push(OPEN, id, method as u64, credentials);
         drop(state);
         Channel { link: self, id }
     }
@@ -192,14 +190,13 @@ impl Link {
                 Some(accept) if kind == OPEN => {
                     self.state().add(id, false);
                     let method = i32::try_from(number).ok().and_then(|it| it.try_into().ok());
-                    let client = str::from_utf8(&body).ok().and_then(Consumer::from_label);
                     accept(
                         Channel {
                             link: self.clone(),
                             id,
                         },
                         method,
-                        client,
+                        &body,
                     );
                 }
                 _ => self.state().receive(kind, id, number, body),

@@ -130,7 +130,12 @@ async fn run(
     to: NodeId,
     stage: watch::Sender<Stage>,
 ) {
-    match connect(rpc, to).await {
+    // A node that starts, or whose keys change, can also close a stream. An older one always does.
+    let connected = match connect(rpc.clone(), to).await {
+        Ok(None) => connect(rpc, to).await,
+        connected => connected,
+    };
+    match connected {
         Ok(Some(tunnel)) => {
             let link = Link::new();
             stage.send_replace(Stage::Open(link.clone()));
@@ -165,7 +170,12 @@ async fn connect(rpc: Option<RpcClient>, to: NodeId) -> Result<Option<Tunnel>, S
     let mut tunnel = rpc.tunnel(Kind::Link, to).await.map_err(|it| it.0)?;
     let greeting = timeout(GREETING_MAX, tunnel.read_u8()).await;
     let greeting = greeting.map_err(|_| format!("the leader {to} does not answer"))?;
-    Ok(greeting.is_ok().then_some(tunnel))
+    match greeting {
+        Ok(_) => Ok(Some(tunnel)),
+        // No older release has the managers' key.
+        Err(error) if tunnel.peer_is_manager() => Err(format!("the leader {to} hangs up: {error}")),
+        Err(_) => Ok(None),
+    }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

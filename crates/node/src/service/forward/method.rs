@@ -43,6 +43,16 @@ pub enum Method {
     Watch = 18,
     /// Takes over entries and leases of another store.
     Adopt = 19,
+    /// Shows or checks the caller's rights.
+    Rights = 20,
+    /// Logs a user in.
+    Login = 21,
+    /// Shows users and roles.
+    Accounts = 22,
+    /// Changes users and roles.
+    Administer = 23,
+    /// Carries out an operator's command.
+    Command = 24,
 }
 
 impl Method {
@@ -50,7 +60,12 @@ impl Method {
     pub(crate) fn is_long(self) -> bool {
         matches!(
             self,
-            Self::Compact | Self::Campaign | Self::Wait | Self::Look | Self::List
+            Self::Compact | Self::Campaign | Self::Wait | Self::Look | Self::List | Self::Command
         )
+    }
+
+    /// Whether only a leader that judges its callers knows the method.
+    pub(crate) fn is_about_rights(self) -> bool {
+        self as i32 >= Self::Rights as i32
     }
 }

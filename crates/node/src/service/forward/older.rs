@@ -15,6 +15,11 @@ use crate::service::error::Error;
 /// A stream that ends with its first error.
 pub type Items<T> = BoxStream<'static, Result<T, Error>>;
 
+/// The client of a request: the one whose limits apply, and its
+/// [credentials](crate::service::Service::credentials). A leader that was only mistaken for an older
+/// one needs them.
+pub type Client<'a> = (Option<&'a Consumer>, Vec<u8>);
+
 /// Forwards encoded requests to a leader of an older release.
 pub trait OlderLeader: Send + Sync {
     /// Connects to `to`, unless there is a connection for `method` already.
@@ -25,7 +30,7 @@ pub trait OlderLeader: Send + Sync {
         &'a self,
         to: NodeId,
         method: Method,
-        client: Option<&'a Consumer>,
+        client: Client<'a>,
         request: Bytes,
     ) -> BoxFuture<'a, Result<Bytes, Error>>;
 
@@ -33,7 +38,7 @@ pub trait OlderLeader: Send + Sync {
     fn watch<'a>(
         &'a self,
         to: NodeId,
-        client: Option<&'a Consumer>,
+        client: Client<'a>,
         requests: Items<Bytes>,
     ) -> BoxFuture<'a, Result<Items<Bytes>, Error>>;
 }

@@ -1,9 +1,9 @@
-//! Serve: answers the requests that other nodes forward. Members trust one another, so a request
-//! needs no token.
+//! Serve: answers the requests that other nodes forward. Each one is judged by the
+//! credentials that come with it.
 
 use std::sync::Arc;
 
-use dui_kv::{Adoption, Change, LeaseIds, Once, RangeRequest, TxnRequest};
+use dui_kv::{Adoption, AuthChange, Change, LeaseIds, Once, RangeRequest, TxnRequest};
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt};
 use prost::bytes::Bytes;
@@ -16,7 +16,7 @@ use crate::limits::budget::Account;
 use crate::limits::lane::Claim;
 use crate::rpc::Tunnels;
 use crate::service::access::Service;
-use crate::service::decode::decode;
+use crate::service::decode::{decode, malformed};
 use crate::service::entries::Write;
 use crate::service::error::Error;
 use crate::service::leases::{AllLeases, LeaseQuery};
@@ -24,12 +24,16 @@ use crate::service::lock::election::{Campaign, LeaderOf};
 use crate::service::lock::rounds::Wanted;
 use crate::service::lock::shown::{AllQueues, Looked};
 use crate::service::reply::{FREE_BYTES, Output, send_counted};
+use crate::service::rights::accounts::Asked;
+use crate::service::rights::command::Command;
+use crate::service::rights::identity::Sender;
+use crate::service::rights::login::Login;
+use crate::service::rights::own::Demand;
 use crate::service::route::{Call, Effect};
 use crate::streams::Tunnel;
 
 /// Accepts links until the node stops.
 pub(crate) async fn serve(service: Service, links: Arc<Tunnels>) {
-    let service = service.forwarded();
     loop {
         tokio::select! {
             tunnel = links.next() => drop(tokio::spawn(carry(service.clone(), tunnel))),
@@ -42,8 +46,10 @@ async fn carry(service: Service, mut tunnel: Tunnel) -> std::io::Result<()> {
     tunnel.write_u8(GREETING).await?;
     tunnel.flush().await?;
     // With a task for each request, the runtime stays fair to probes when thousands wake at once.
-    let accept = |channel, method, client| {
-        tokio::spawn(answer(service.clone().for_client(client), channel, method));
+    let sender = Sender::from(&tunnel);
+    let accept = |channel, method, credentials: &[u8]| {
+        let service = service.clone().forwarded_by(sender, credentials);
+        tokio::spawn(answer(service, channel, method));
     };
     Link::new().run(tunnel, Some(&accept)).await;
     Ok(())
@@ -138,6 +144,11 @@ impl<'a> Request<'a> {
             Method::Look => self.call::<Looked>(decode(bytes)?),
             Method::List => self.call(AllQueues {}),
             Method::Adopt => self.call::<Adoption>(decode(bytes)?),
+            Method::Rights => self.call::<Demand>(decode(bytes)?),
+            Method::Login => self.call::<Login>(decode(bytes)?),
+            Method::Accounts => self.call::<Asked>(decode(bytes)?),
+            Method::Administer => self.call(AuthChange::from_bytes(&bytes).ok_or_else(malformed)?),
+            Method::Command => self.call::<Command>(decode(bytes)?),
             Method::Watch => Box::pin(self.watch()),
         })
     }

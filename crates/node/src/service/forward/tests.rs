@@ -11,7 +11,6 @@ use tokio::time::{sleep, timeout};
 
 use super::link::{Channel, Link, WINDOW_BYTES};
 use super::method::Method;
-use crate::Consumer;
 use crate::service::{Encoded, Error};
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -23,17 +22,17 @@ fn caller() -> (Arc<Link>, DuplexStream) {
     (link, there)
 }
 
-fn pair() -> (Arc<Link>, UnboundedReceiver<(Channel, Option<Consumer>)>) {
+fn pair() -> (Arc<Link>, UnboundedReceiver<(Channel, Vec<u8>)>) {
     let ((link, there), (accepts, accepted)) = (caller(), unbounded_channel());
     tokio::spawn(async move {
-        let accept = |channel, _, client| accepts.send((channel, client)).unwrap();
+        let accept = |channel, _, client: &[u8]| accepts.send((channel, client.to_vec())).unwrap();
         Link::new().run(there, Some(&accept)).await;
     });
     (link, accepted)
 }
 
 async fn ask(link: &Arc<Link>, is_impatient: bool) -> Channel {
-    let channel = link.clone().open(Method::Put, None, is_impatient);
+    let channel = link.clone().open(Method::Put, &[], is_impatient);
     channel.send(b"hi", 0).await.unwrap();
     channel
 }
@@ -89,10 +88,9 @@ async fn a_slow_reader_holds_one_window_and_stops_no_other_request() {
 #[tokio::test(start_paused = true)]
 async fn the_leader_learns_the_client_and_each_side_learns_of_the_end() {
     let (link, mut accepted) = pair();
-    let ann = Consumer::Named("ann".into());
-    drop(link.clone().open(Method::Wait, Some(&ann), false));
+    drop(link.clone().open(Method::Wait, b"ann", false));
     let (cancelled, client) = accepted.recv().await.unwrap();
-    assert_eq!(client, Some(ann));
+    assert_eq!(client, b"ann");
     timeout(Duration::from_secs(1), cancelled.ended())
         .await
         .unwrap();
@@ -110,7 +108,7 @@ async fn only_a_harmless_request_leaves_a_replaced_leader_before_it_counts_as_de
     let lost = timeout(Duration::from_millis(4_500), write.message()).await;
     assert_eq!(lost.unwrap(), Err(Error::ConnectionLost));
     assert!(
-        link.open(Method::Put, None, false)
+        link.open(Method::Put, &[], false)
             .send(b"", 0)
             .await
             .is_err()

@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use dui_kv::{Event, Header, Record, WatchCreateRequest};
+use dui_kv::{Event, Header, Level, Record, WatchCreateRequest};
 use futures_util::stream::{self, StreamExt};
 use prost::Message;
 
@@ -146,7 +146,7 @@ impl Call for LeaderOf {
     async fn run(self, service: &Service) -> Result<Announced, Error> {
         // Share the order before the wait, so that all waiting requests sort the queue only once.
         let order = service.state().orders.share(&self.name);
-        service.consistent.read().await?;
+        service.permit_queue(&service.consistent.read().await?, &self.name, Level::Read)?;
         let (leader, revision) = order.read(&service.node().managers, |order, store| {
             (order.all().next().cloned(), store.revision())
         })?;

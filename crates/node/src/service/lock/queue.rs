@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use dui_kv::{
     Body, Change, Compare, CompareResult, CompareTarget, DeleteRangeRequest, FilterType, Keys,
-    LeaseGrantRequest, LeaseRevokeRequest, Operand, Operation, PutRequest, RangeRequest, Record,
-    RequestOp, Response, Store, TxnRequest, WatchCreateRequest,
+    LeaseGrantRequest, LeaseRevokeRequest, Level, Operand, Operation, PutRequest, RangeRequest,
+    Record, RequestOp, Response, Store, TxnRequest, WatchCreateRequest,
 };
 use prost::Message;
 use tokio::time::{Instant, timeout};
@@ -79,6 +79,21 @@ impl Service {
         Ok(self.txn(place.while_held(place.deletion())).await?.revision)
     }
 
+    /// Refuses a caller that may not use the queue `name` at this level. Whoever waits also reads.
+    pub(super) fn permit_queue(
+        &self,
+        store: &Store,
+        name: &[u8],
+        level: Level,
+    ) -> Result<(), Error> {
+        let RangeRequest { key, range_end, .. } = places(name);
+        let keys = Keys::new(&key, &range_end);
+        let permitted = self.permit(store, |it| {
+            it.allow(Level::Read, keys) && it.allow(level, keys)
+        });
+        permitted.map(drop)
+    }
+
     /// Runs `operation` only if the client is still in its queue.
     pub(super) async fn fenced(&self, place: &Place, operation: Operation) -> Result<i64, Error> {
         let outcome = self.txn(place.while_held(operation)).await?;
@@ -106,6 +121,7 @@ impl Place {
         lease: i64,
         value: &[u8],
     ) -> Result<(Self, Option<i64>), Error> {
+        service.permit_queue(&service.copy()?, &name, Level::Write)?;
         if lease != 0 {
             let (place, taken) = Self::take(service, name, lease, value).await?;
             let mut leaving = Leaving::new(service, Change::Txn(place.withdrawal(taken)));
@@ -138,6 +154,7 @@ impl Place {
     ) -> Result<Self, Error> {
         let place = Self::new(name, lease);
         let store = service.consistent.read().await?;
+        service.permit_queue(&store, &place.name, Level::Write)?;
         let held = place.held(&store).map(created);
         drop(store);
         if let Some(revision) = held {
@@ -184,7 +201,9 @@ impl Place {
         loop {
             // Another node may have become the leader, so this node's copy of the store can be
             // stale. `read()` makes sure that the copy is up to date.
-            service.consistent.read().await?;
+            let store = service.consistent.read().await?;
+            service.permit_queue(&store, &self.name, Level::Write)?;
+            drop(store);
             let (turn, revision) = order.read(&service.node().managers, |order, store| {
                 (self.turn(order, store, slots), store.revision())
             })?;
@@ -337,7 +356,7 @@ impl Drop for Leaving<'_> {
     fn drop(&mut self) {
         if let Some(change) = self.by.take() {
             // Another node may be the leader now.
-            let service = self.service.own();
+            let service = self.service.as_node();
             self.service.state().runtime.spawn(async move {
                 // Ignore an error. If there is no leader, the client's key is deleted later, when
                 // its lease expires.
@@ -356,7 +375,7 @@ async fn renewed<T>(service: &Service, lease: i64, waiting: impl Future<Output =
         }
         // Ignore a failed renewal. If there is no leader, `waiting` also fails, and returns
         // the error.
-        let _ = Box::pin(service.own().renew(vec![lease])).await;
+        let _ = Box::pin(service.as_node().renew(vec![lease])).await;
     }
 }
 

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use dui_kv::{Record, Store};
+use dui_kv::{KeySet, Keys, Level, Record, Store};
 use prost::Message;
 use tokio::time::{Instant, timeout};
 
@@ -86,7 +86,7 @@ pub struct Shown {
 pub(crate) struct AllQueues {}
 
 impl Service {
-    /// Lists the queues of all locks and elections.
+    /// Lists the queues of all locks and elections that the caller may read.
     pub async fn queues(&self) -> Result<Queues, Error> {
         self.call(AllQueues {}).await
     }
@@ -112,10 +112,11 @@ impl Call for AllQueues {
     async fn run(self, service: &Service) -> Result<Queues, Error> {
         let store = service.consistent.read().await?;
         let now_ms = service.consistent.now_ms();
+        let keys = service.judge(store.auth())?.rights.readable().clone();
         let queues = service
             .node()
             .budget
-            .pass(move || all(&store, now_ms))
+            .pass(move || all(&store, &keys, now_ms))
             .await;
         Ok(Queues { queues })
     }
@@ -137,7 +138,7 @@ impl Call for Looked {
         let began = Instant::now();
         let order = service.state().orders.share(&self.name);
         loop {
-            service.consistent.read().await?;
+            service.permit_queue(&service.consistent.read().await?, &self.name, Level::Read)?;
             let now_ms = service.consistent.now_ms();
             let left = time.saturating_sub(began.elapsed());
             let (queue, awaited, revision) =
@@ -163,13 +164,17 @@ impl Call for Looked {
     }
 }
 
-fn all(store: &Store, now_ms: u64) -> Vec<Queue> {
+fn all(store: &Store, readable: &KeySet, now_ms: u64) -> Vec<Queue> {
     let mut names = BTreeSet::new();
     for lease in store.leases() {
         let end = end_of_key(lease);
         let keys = store.lease_keys(lease);
         names.extend(keys.filter_map(|key| key.strip_suffix(end.as_bytes())));
     }
+    names.retain(|name| {
+        let range = places(name);
+        readable.covers(Keys::new(&range.key, &range.range_end))
+    });
     let queue = |name| queue(&Order::of(store, name), store, name, now_ms);
     names.into_iter().map(queue).collect()
 }
@@ -230,7 +235,7 @@ mod tests {
                 }),
             );
         }
-        let queues = all(&store, 4_000);
+        let queues = all(&store, &KeySet::ALL, 4_000);
         assert_eq!(queues.len(), 1);
         assert_eq!((&queues[0].name[..], queues[0].count), (&b"a/b"[..], 2));
         let places = queues[0].places.iter();

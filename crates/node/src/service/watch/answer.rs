@@ -1,6 +1,6 @@
 //! Answer: the responses that a client receives on the stream of its watches.
 
-use dui_kv::{Events, Header};
+use dui_kv::{AuthError, Events, Header};
 use prost::Message;
 use prost::bytes::Bytes;
 
@@ -8,6 +8,33 @@ use super::messages::WatchResponse;
 
 /// The watch id in a response that does not refer to one specific watch.
 const NO_WATCH: i64 = -1;
+
+/// The reasons with which etcd refuses a watch to a client.
+const DENIALS: [(AuthError, &str); 3] = [
+    (
+        AuthError::Forbidden,
+        "rpc error: code = PermissionDenied desc = etcdserver: permission denied",
+    ),
+    (
+        AuthError::WrongToken,
+        "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token",
+    ),
+    (
+        AuthError::NoUser,
+        "rpc error: code = InvalidArgument desc = etcdserver: user name is empty",
+    ),
+];
+
+pub(super) fn reason_for(error: AuthError) -> &'static str {
+    let found = DENIALS.iter().find(|(known, _)| *known == error);
+    found.unwrap_or(&DENIALS[0]).1
+}
+
+/// The inverse of [`reason_for`].
+pub(super) fn denial_in(reason: &str) -> Option<AuthError> {
+    let found = DENIALS.iter().find(|(_, known)| *known == reason);
+    found.map(|(error, _)| *error)
+}
 
 /// A response to a client.
 #[derive(Clone, Debug, PartialEq)]
@@ -42,6 +69,15 @@ impl Answer {
     pub(super) fn canceled(id: i64, revision: i64) -> Self {
         Self::Notice(WatchResponse {
             canceled: true,
+            ..notice(id, revision)
+        })
+    }
+
+    /// Tells the client that this watch was canceled, because the client has lost its right to it.
+    pub(super) fn revoked(id: i64, revision: i64) -> Self {
+        Self::Notice(WatchResponse {
+            canceled: true,
+            cancel_reason: reason_for(AuthError::Forbidden).into(),
             ..notice(id, revision)
         })
     }

@@ -7,7 +7,7 @@
 use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use dui_kv::{Store, WatchCreateRequest};
+use dui_kv::{KeySet, Store, WatchCreateRequest};
 use dui_managers::ids::ClusterId;
 use tokio::sync::{Notify, watch};
 use tokio::task::yield_now;
@@ -29,6 +29,8 @@ struct Shared {
     copy: Box<dyn Fn() -> Option<(ClusterId, Store)> + Send + Sync>,
     /// Returns a channel that signals each change of this node's copy of the store.
     changes: Box<dyn Fn() -> Option<watch::Receiver<()>> + Send + Sync>,
+    /// Signals that the rights of clients may have changed.
+    reviews: watch::Sender<()>,
     state: Mutex<State>,
 }
 
@@ -53,8 +55,19 @@ impl Feeds {
         Self(Arc::new(Shared {
             copy: Box::new(copy),
             changes: Box::new(changes),
+            reviews: watch::Sender::default(),
             state: Mutex::default(),
         }))
+    }
+
+    /// Tells all sessions to judge their clients again.
+    pub(crate) fn review(&self) {
+        self.0.reviews.send_replace(());
+    }
+
+    /// A change of users shows here before any later event can be read.
+    pub(super) fn reviews(&self) -> watch::Receiver<()> {
+        self.0.reviews.subscribe()
     }
 
     /// Opens a stream. The stream's watches count towards the memory limit of `client`.
@@ -113,6 +126,9 @@ impl Feeds {
             Some((cluster, store))
                 if state.cluster == Some(cluster) && store.revision() >= streams.revision() =>
             {
+                if !Arc::ptr_eq(store.auth(), streams.auth()) {
+                    self.review();
+                }
                 streams.update(store);
                 true
             }
@@ -193,6 +209,12 @@ impl Feed {
         self.feeds.with(self.stream, |streams| {
             streams.request(self.stream, request, newest)
         })
+    }
+
+    /// Ends the watches that `readable` does not cover. Returns their ids, sorted.
+    pub(super) fn confine(&self, readable: &KeySet) -> Result<Vec<i64>, Error> {
+        let confine = |streams: &mut Streams| streams.confine(self.stream, readable);
+        self.feeds.with(self.stream, confine)
     }
 
     /// Adds a watch for the internal use of this node. Returns `false` if the first

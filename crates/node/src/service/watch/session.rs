@@ -6,14 +6,15 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use dui_kv::{Header, RangeRequest, WatchCreateRequest};
+use dui_kv::{Header, Keys, RangeRequest, WatchCreateRequest};
 use futures_util::stream::{self, BoxStream, Fuse, StreamExt, TryStreamExt};
 use prost::Message;
 use prost::bytes::Bytes;
+use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, sleep, timeout};
 
-use super::answer::Answer;
+use super::answer::{Answer, denial_in, reason_for};
 use super::feed::Feed;
 use super::messages::{RequestUnion, WatchRequest, WatchResponse, Watched};
 use crate::consistent::Place;
@@ -118,15 +119,24 @@ impl Service {
             }
         };
         let requests = requests.map_ok(|it| it.encode_to_vec().into()).boxed();
-        let client = self.client.as_ref();
         let replies = match path {
-            Path::Link(link) => relay(link.open(Method::Watch, client, false), requests).await?,
-            Path::Older(node, adapter) => adapter.watch(node, client, requests).await?,
+            Path::Link(link) => {
+                relay(
+                    link.open(Method::Watch, &self.credentials(), false),
+                    requests,
+                )
+                .await?
+            }
+            Path::Older(node, adapter) => {
+                self.check_older(Method::Watch)?;
+                let client = (self.client.as_ref(), self.credentials());
+                adapter.watch(node, client, requests).await?
+            }
         };
         Ok(self.while_led(replies.map_ok(|it| WatchReply(Form::Encoded(it))).boxed()))
     }
 
-    /// Like [`Self::watches`], with one watch and typed responses.
+    /// Like [`Self::watches`], with one watch and typed responses. A lack of rights is an error.
     pub async fn watch_stream(&self, request: WatchCreateRequest) -> Result<Items<Watched>, Error> {
         let request = WatchCreateRequest {
             fragment: false,
@@ -135,7 +145,11 @@ impl Service {
         let replies = self
             .watches(stream::iter([Ok(request.into())]).boxed())
             .await?;
-        Ok(replies.map(|reply| reply?.typed()).boxed())
+        let typed = |reply: Result<WatchReply, Error>| {
+            let watched = reply?.typed()?;
+            denial_in(&watched.cancel_reason).map_or(Ok(watched), |it| Err(it.into()))
+        };
+        Ok(replies.map(typed).boxed())
     }
 
     /// Refuses a stream whose silence would wrongly tell the client that nothing has changed.
@@ -163,6 +177,7 @@ impl Service {
         let session = Box::new(Session {
             service: self.clone(),
             feed,
+            reviews: self.state().feeds.reviews(),
             requests: requests.boxed().fuse(),
             reports,
             ready: VecDeque::new(),
@@ -224,6 +239,7 @@ type Asked = Option<(RequestUnion, i64)>;
 struct Session<'a> {
     service: Service,
     feed: Feed,
+    reviews: watch::Receiver<()>,
     requests: Fuse<Borrowed<'a, Asked>>,
     reports: Interval,
     ready: VecDeque<Answer>,
@@ -237,7 +253,7 @@ impl Session<'_> {
             }
             let answers = tokio::select! {
                 Some(asked) = self.requests.next() => match asked? {
-                    Some((request, newest)) => self.feed.request(request, newest)?,
+                    Some((request, newest)) => self.request(request, newest)?,
                     None => Vec::new(),
                 },
                 answers = self.feed.next() => match answers? {
@@ -245,20 +261,64 @@ impl Session<'_> {
                     answers => answers,
                 },
                 _ = self.reports.tick() => self.feed.report()?,
+                Ok(()) = self.reviews.changed() => {
+                    self.reviews.mark_changed();
+                    Vec::new()
+                }
             };
             self.ready = answers.into();
+            if self.reviews.has_changed().unwrap_or(false) {
+                self.reviews.mark_unchanged();
+                self.review()?;
+            }
         }
+    }
+
+    fn request(&self, request: RequestUnion, newest: i64) -> Result<Vec<Answer>, Error> {
+        if let RequestUnion::CreateRequest(create) = &request {
+            let store = self.service.copy()?;
+            if let Err(error @ Error::Denied(why)) =
+                self.service.permit_read(&store, keys_of(create))
+            {
+                self.service.report(&error);
+                return Ok(vec![Answer::refused(reason_for(why), store.revision())]);
+            }
+        }
+        self.feed.request(request, newest)
+    }
+
+    /// Ends the watches to which the client has lost its right, and drops their unsent events. If
+    /// its credential is void, the whole stream ends, because only a new one can carry another.
+    fn review(&mut self) -> Result<(), Error> {
+        let store = self.service.copy()?;
+        let rights = self.service.judge(store.auth())?.rights;
+        if !rights.readable().is_all() {
+            let lost = self.feed.confine(rights.readable())?;
+            let is_lost =
+                |it: &Answer| matches!(it, Answer::Events(id, _) if lost.binary_search(id).is_ok());
+            self.ready.retain(|answer| !is_lost(answer));
+            let revoked = lost.iter().map(|id| Answer::revoked(*id, store.revision()));
+            self.ready.extend(revoked);
+        }
+        Ok(())
     }
 }
 
+fn keys_of(create: &WatchCreateRequest) -> Keys<'_> {
+    Keys::new(&create.key, &create.range_end)
+}
+
 /// For a new watch without a start revision, a follower gets the current revision. Its own can be
-/// too old, and the watch would then report changes that the client made before it. The client's
-/// other watches keep running meanwhile.
+/// too old, and the watch would then report changes that the client made before it. For the same
+/// reason it catches up before it refuses a watch. The client's other watches keep running meanwhile.
 async fn asked_for(service: Service, request: WatchRequest) -> Result<Asked, Error> {
     let mut newest = 0;
     if let Some(RequestUnion::CreateRequest(create)) = &request.request_union
-        && create.start_revision == 0
         && let Some(Place::There(_)) = service.replica().place()
+        && (create.start_revision == 0
+            || service
+                .permit_read(&service.copy()?, keys_of(create))
+                .is_err())
     {
         let read = RangeRequest {
             key: vec![0],
@@ -266,7 +326,7 @@ async fn asked_for(service: Service, request: WatchRequest) -> Result<Asked, Err
             ..RangeRequest::default()
         };
         // The box keeps this large future out of every idle stream.
-        newest = Box::pin(service.range(read))
+        newest = Box::pin(service.as_node().range(read))
             .await
             .map_or(0, |(_, revision)| revision);
     }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 use std::sync::Arc;
 
-use dui_kv::{Error, Events, Keys, Store, WatchCreateRequest, Watches};
+use dui_kv::{Auth, Error, Events, KeySet, Keys, Store, WatchCreateRequest, Watches};
 use tokio::sync::Notify;
 
 use super::answer::Answer;
@@ -97,6 +97,11 @@ impl Streams {
     /// The revision of the latest state that was passed to the watches.
     pub(super) fn revision(&self) -> i64 {
         self.store.revision()
+    }
+
+    /// The users and roles in that state.
+    pub(super) fn auth(&self) -> &Arc<Auth> {
+        self.store.auth()
     }
 
     // --- commands ---
@@ -226,6 +231,18 @@ impl Streams {
             }
         }
         answers
+    }
+
+    /// Removes the watches of a stream that `readable` does not cover. Returns their ids, sorted.
+    pub(super) fn confine(&mut self, stream: u64, readable: &KeySet) -> Vec<i64> {
+        let watches = self.all.get(&stream).into_iter().flat_map(|it| &it.watches);
+        let is_covered = |id| self.watches.keys(id).is_some_and(|it| readable.covers(it));
+        let lost = watches.filter(|(_, watch)| !is_covered(watch.id));
+        let lost: Vec<i64> = lost.map(|(id, _)| *id).collect();
+        for id in &lost {
+            self.remove(stream, *id);
+        }
+        lost
     }
 
     /// Removes a watch. Returns whether it existed.

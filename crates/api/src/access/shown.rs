@@ -1,0 +1,69 @@
+//! Shown: the token and the certificate that come with a request, and what the managers learn of them.
+
+use axum::extract::Request;
+use axum::http::HeaderMap;
+use axum::http::header::AUTHORIZATION;
+use dui_kv::Auth;
+use dui_node::service::Identity;
+
+use crate::access::auth::{Policy, Principal};
+use crate::access::users::Credential;
+use crate::etcd::{self, Call};
+use crate::server::connection::Connection;
+
+#[derive(Clone, Copy)]
+pub(super) struct Shown<'a> {
+    pub(super) token: Option<&'a str>,
+    /// The name in a certificate that this node has verified.
+    pub(super) certificate: Option<&'a str>,
+}
+
+impl<'a> Shown<'a> {
+    /// `call` is set if the request is for etcd's API.
+    pub(super) fn of(call: Option<&Call>, request: &'a Request) -> Self {
+        let (headers, connection) = (request.headers(), request.extensions().get::<Connection>());
+        Self {
+            token: bearer(headers).or_else(|| etcd::token(headers).filter(|_| call.is_some())),
+            certificate: connection.and_then(|connection| connection.certificate.as_deref()),
+        }
+    }
+
+    /// The credential, if the token file does not admit it, but it may be that of a user.
+    pub(super) fn of_user(self, policy: &Policy) -> Option<Credential> {
+        let Policy::Tokens(tokens) = policy else {
+            return None;
+        };
+        match (self.token, self.certificate) {
+            (Some(token), _) if Auth::is_login(token) => Some(Credential::Login(token.into())),
+            (None, Some(name)) if tokens.find_certificate(name).is_none() => {
+                Some(Credential::Certificate(name.into()))
+            }
+            _ => None,
+        }
+    }
+
+    /// What the managers judge. `client` is `None` for a method that needs no token.
+    pub(super) fn identity(self, policy: &Policy, client: Option<&Principal>) -> Identity {
+        let identity = match client {
+            None => return Identity::unknown(),
+            Some(Principal::Anyone) => Identity::anonymous(),
+            Some(Principal::Token(token)) => Identity::admitted(token.granted()),
+            Some(Principal::User(_)) => Identity::unknown(),
+        };
+        // A certificate with a line of its own is no user. The line for all is only a ceiling.
+        let has_line = |name| matches!(policy, Policy::Tokens(it) if it.name_certificate(name));
+        match (self.token.filter(|it| !it.is_empty()), self.certificate) {
+            (Some(token), _) => identity.with_token(token),
+            (None, Some(name)) if !has_line(name) => identity.with_certificate(name),
+            (None, _) => identity,
+        }
+    }
+}
+
+/// The token in the header `Authorization: Bearer TOKEN`.
+pub(super) fn bearer(headers: &HeaderMap) -> Option<&str> {
+    let mut all = headers.get_all(AUTHORIZATION).iter();
+    let (scheme, token) = all.next()?.to_str().ok()?.split_once(' ')?;
+    let is_bearer = scheme.eq_ignore_ascii_case("bearer") && all.next().is_none();
+    is_bearer.then(|| token.trim())
+}

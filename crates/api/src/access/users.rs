@@ -1,0 +1,98 @@
+//! Users: remembers what the managers have said about the clients that the token file does not know.
+//!
+//! This only opens the door, and gives the rights to what a node does by itself, such as shared
+//! entries. The managers judge each request for consistent entries anew.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use dui_node::service::{Error, Identity, Service};
+use tokio::time::Instant;
+
+use crate::access::auth::User;
+
+/// How long a verdict counts. A busy user gets a new one after half of this, without waiting.
+pub(crate) const VERDICT_MAX: Duration = Duration::from_secs(2);
+/// How long a request waits for a verdict.
+const ASK_MAX: Duration = Duration::from_secs(3);
+/// With more users than this, those without a current verdict are forgotten.
+const IDLE_MAX: usize = 4_096;
+
+/// What a client has shown.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Credential {
+    Login(String),
+    Certificate(String),
+}
+
+/// What this node remembers of a credential.
+pub(crate) enum Remembered {
+    Current(Arc<User>),
+    /// It has been valid, so its holder is no stranger.
+    Outdated,
+    Nothing,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Users(Arc<Mutex<HashMap<Credential, Verdict>>>);
+
+#[derive(Debug)]
+struct Verdict {
+    user: Arc<User>,
+    at: Instant,
+    is_renewed: bool,
+}
+
+impl Users {
+    /// Never waits. It may ask the managers in the background.
+    pub(crate) fn recall(&self, credential: &Credential, service: &Service) -> Remembered {
+        let mut all = self.all();
+        let Some(verdict) = all.get_mut(credential) else {
+            return Remembered::Nothing;
+        };
+        let age = verdict.at.elapsed();
+        if age > VERDICT_MAX {
+            return Remembered::Outdated;
+        }
+        if age > VERDICT_MAX / 2 && !std::mem::replace(&mut verdict.is_renewed, true) {
+            let (users, credential, service) = (self.clone(), credential.clone(), service.clone());
+            tokio::spawn(async move { users.ask(credential, service).await });
+        }
+        Remembered::Current(verdict.user.clone())
+    }
+
+    /// Asks the managers, and remembers their answer.
+    pub(crate) async fn ask(
+        &self,
+        credential: Credential,
+        service: Service,
+    ) -> Result<Arc<User>, Error> {
+        let identity = Arc::new(match &credential {
+            Credential::Login(token) => Identity::unknown().with_token(token),
+            Credential::Certificate(name) => Identity::unknown().with_certificate(name),
+        });
+        let (at, service) = (Instant::now(), service.acting_for(identity.clone()));
+        let asked = service.with_timeout(ASK_MAX).rights().await;
+        let mut all = self.all();
+        if let Err(Error::Denied(_)) = asked {
+            all.remove(&credential);
+        }
+        let granted = asked?;
+        let user = Arc::new(User { granted, identity });
+        if all.len() >= IDLE_MAX && !all.contains_key(&credential) {
+            all.retain(|_, verdict| verdict.at.elapsed() <= VERDICT_MAX);
+        }
+        let verdict = Verdict {
+            user: user.clone(),
+            at,
+            is_renewed: false,
+        };
+        all.insert(credential, verdict);
+        Ok(user)
+    }
+
+    fn all(&self) -> MutexGuard<'_, HashMap<Credential, Verdict>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,40 @@
+//! Rights: `dui rights` shows what the managers allow this client.
+
+use dui_client::KeyRange;
+
+use super::client::client;
+use crate::args::RightsArgs;
+use crate::failure::Failure;
+use crate::screen::Screen;
+use crate::text::Text;
+
+pub(crate) async fn rights(args: RightsArgs) -> Result<(), Failure> {
+    let rights = client(&args.ask)?.rights().await?;
+    if args.json {
+        return Ok(Screen::stdout().print(&Text::json(&rights)?)?);
+    }
+    let name = rights.name.as_deref().unwrap_or("-");
+    let mut text = Text::line(format!("name   {name}"));
+    text.push(Text::line(format!("role   {}", rights.role)));
+    for (what, ranges) in [("read ", &rights.read), ("write", &rights.write)] {
+        let none = ranges.is_empty().then(|| "no keys".to_owned());
+        for keys in ranges.iter().map(described).chain(none) {
+            text.push(Text::line(format!("{what}  {keys}")));
+        }
+    }
+    Ok(Screen::stdout().print(&text)?)
+}
+
+fn described(
+    KeyRange {
+        from, to, prefix, ..
+    }: &KeyRange,
+) -> String {
+    match (prefix.as_deref(), to) {
+        (Some(""), _) => "all keys".into(),
+        (Some(prefix), _) => format!("prefix {prefix}"),
+        (None, Some(to)) if to.strip_suffix("%00") == Some(from) => format!("key {from}"),
+        (None, Some(to)) => format!("from {from} up to {to}"),
+        (None, None) => format!("from {from} on"),
+    }
+}

@@ -1,0 +1,86 @@
+//! Own: lets a caller ask the managers for its own rights, or whether it may give a command.
+
+use dui_kv::{Keys, Level, Rights, Store};
+use prost::Message;
+
+use super::identity::Granted;
+use crate::service::access::Service;
+use crate::service::error::Error;
+use crate::service::forward::method::Method;
+use crate::service::route::{Call, Effect, Needs, Plan};
+
+#[derive(Clone, Message)]
+pub(in crate::service) struct Demand {
+    /// The level that the caller must have for all keys.
+    #[prost(enumeration = "Level", tag = "1")]
+    level: i32,
+    /// The command for the audit log, or nothing.
+    #[prost(string, tag = "2")]
+    command: String,
+}
+
+#[derive(Clone, Message)]
+pub(in crate::service) struct Verdict {
+    #[prost(string, optional, tag = "1")]
+    name: Option<String>,
+    #[prost(bytes = "vec", tag = "2")]
+    rights: Vec<u8>,
+}
+
+impl Service {
+    /// Who the caller is to the managers, and what it may do. A voter answers from its own copy.
+    pub async fn rights(&self) -> Result<Granted, Error> {
+        self.require(Level::None, "").await
+    }
+
+    /// Like [`Self::rights`], but refuses a caller that lacks `level` for any key. If the call
+    /// comes from another node, the manager logs that it has allowed `command`, unless that is empty.
+    pub async fn require(&self, level: Level, command: &str) -> Result<Granted, Error> {
+        let demand = Demand {
+            level: level.into(),
+            command: command.into(),
+        };
+        match self.call(demand.clone()).await {
+            Ok(Verdict { name, rights }) => Ok(Granted {
+                name: name.map(Into::into),
+                rights: Rights::decode(&rights),
+            }),
+            // A leader of an older release has no users, and trusts this node.
+            Err(Error::Unsupported(_)) => demand.check(self, &Store::default()),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+impl Demand {
+    fn check(&self, service: &Service, store: &Store) -> Result<Granted, Error> {
+        service.permit(store, |rights| rights.allow(self.level(), Keys::ALL))
+    }
+}
+
+impl Call for Demand {
+    type Output = Verdict;
+
+    fn plan(&self) -> Plan {
+        Plan(Method::Rights, Needs::Copy, Effect::Reads)
+    }
+
+    fn encoded(&self) -> Vec<u8> {
+        self.encode_to_vec()
+    }
+
+    fn is_question(&self) -> bool {
+        self.level() == Level::None
+    }
+
+    async fn run(self, service: &Service) -> Result<Verdict, Error> {
+        let granted = self.check(service, &service.copy()?)?;
+        if !self.command.is_empty() && self.level() == Level::Admin {
+            service.audit_forwarded(&self.command, &granted, "allowed");
+        }
+        Ok(Verdict {
+            name: granted.name.as_deref().map(str::to_owned),
+            rights: granted.rights.encode(),
+        })
+    }
+}
