@@ -13,9 +13,11 @@ use crate::access::audit::Command;
 use crate::access::auth::{Principal, Role};
 use crate::access::sender::{client, identity, peer};
 use crate::app::App;
-use crate::control::events::PAYLOAD_BYTES_MAX;
 use crate::exchange::in_flight::InFlight;
 use crate::exchange::refusal::{Refusal, short};
+
+/// The largest body of a route that sets no limit. It is also the largest payload of an event.
+const BODY_BYTES_MAX: usize = 8 * 1024;
 
 /// The future that a handler returns.
 type Answering = Pin<Box<dyn Future<Output = Response> + Send>>;
@@ -117,7 +119,7 @@ impl<H> Restricted<H> {
     pub(crate) fn new(needs: Needs, handler: H) -> Self {
         Self {
             needs,
-            body_bytes_max: |_| PAYLOAD_BYTES_MAX,
+            body_bytes_max: |_| BODY_BYTES_MAX,
             handler,
         }
     }

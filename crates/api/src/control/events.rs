@@ -18,9 +18,6 @@ use crate::exchange::extract::Segment;
 use crate::exchange::openapi::{Always, Octets};
 use crate::exchange::refusal::Refusal;
 
-/// The largest payload of an event in bytes.
-pub(crate) const PAYLOAD_BYTES_MAX: usize = 8 * 1024;
-
 /// Publish an event to every node.
 ///
 /// The body is the payload. Its bytes are sent unchanged, and its content type is
