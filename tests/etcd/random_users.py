@@ -66,6 +66,11 @@ class Client(random_requests.Client):
             self.log_in(self.caller)
         super().step(weights)
 
+    def span(self, share):
+        # Whether etcd permits a range that ends before its start depends on the shape of its tree of permissions.
+        span = super().span(share)
+        return {"key": span["key"]} if b"\0" < span.get("range_end", b"") <= span["key"] else span
+
     def send(self, path, request):
         try:
             if self.is_enabled and (answer := self.stricter_answer(path, request)):
