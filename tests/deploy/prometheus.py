@@ -26,6 +26,8 @@ MINUTE_S_MAX = 90
 NO_LEADER_S_MAX = 25
 FULL = 0.85
 SLOW_SYNC_US = 60_000
+# etcd gave a gauge this name, and alerts that were made for etcd ask for it.
+NAME_OF_ETCD = 'etcd_debugging_mvcc_keys_total non-counter metrics should not have "_total" suffix'
 
 
 def main(show):
@@ -89,8 +91,9 @@ def tool(show, what, *files, stdin=None):
     """Has `promtool` check something; it must find nothing."""
     done = subprocess.run(["promtool", "check", what, *map(str, files)], input=stdin, capture_output=True)
     said = (done.stdout + done.stderr).decode().splitlines()
-    wrong = lab.listed([line.strip() for line in said]) if done.returncode else ""
-    show.must(done.returncode == 0, f"promtool check {what}{wrong}")
+    is_clean = done.returncode == 0 or said == [NAME_OF_ETCD]
+    wrong = "" if is_clean else lab.listed([line.strip() for line in said])
+    show.must(is_clean, f"promtool check {what}{wrong}")
 
 
 def start_prometheus(show, rules=OBSERVABILITY / "alerts.yaml"):
