@@ -53,8 +53,9 @@ LASTING = [
 TYPED = [
     "status", "status --cluster", "members", "members -o wide", "members -o name --role manager", "leader", "managers",
     "views", "why bo", "events", "events deploy", "list", "list config/ --limit 1", "get config/site",
-    "get --prefix config/", "export", "query load cpu --tag rack=a1", "keys", "doctor", "health", "health --ready",
-    "run --print-config", "sim --nodes 10", "bench --mix put --clients 1 --keys 5 --requests 50 --warm-up 0s",
+    "get --prefix config/", "export", "query load cpu --tag rack=a1", "keys", "rights", "doctor", "health",
+    "health --ready", "run --print-config", "sim --nodes 10",
+    "bench --mix put --clients 1 --keys 5 --requests 50 --warm-up 0s",
     "context list", "man",
     "put config/limit ten", "put config/limit ten --ack all --ttl 5d", "event deploy v3", "import entries.jsonl",
     "delete config/limit", "delete --prefix jobs/", "put jobs/9 ann --consistent", "get jobs/9 --consistent",
