@@ -17,9 +17,6 @@ from tests.harness import lab, peers, verdict
 
 PYTHON_ETCD3 = "0.12.0"
 ETCD_CLIENT = "0.21.1"
-# Tests of etcd-client that administer users and roles. dui has tokens instead.
-ADMINISTRATION = {"test_auth", "test_auth_refresh_token", "test_auth_refresh_token_once_for_concurrent_calls",
-                  "test_role", "test_user"}
 
 
 def main(show):
@@ -82,11 +79,10 @@ def etcd_client(show):
     subprocess.run([*test, "--no-run"], cwd=copy, check=True)
     argv = [*test, "--offline", "--no-fail-fast", "--", "--test-threads=1", "--format=pretty"]
     # test_move_leader fails on etcd too: it wants a header that a real move does not send.
-    return Suite(f"etcd-client {ETCD_CLIENT}", 20, argv, r"^test (\w+) \.\.\. ok$", copy, without=ADMINISTRATION)
+    return Suite(f"etcd-client {ETCD_CLIENT}", 22, argv, r"^test (\w+) \.\.\. ok$", copy)
 
 
 if __name__ == "__main__":
     verdict.run("etcd-clients", main, namespace=False, limits=[
-        f"known difference: {len(ADMINISTRATION)} tests of etcd-client administer users and roles",
-        "all other tests of the three clients that pass on etcd pass on three managers, through a worker",
+        "all tests of the three clients that pass on etcd pass on three managers, through a worker",
     ])
