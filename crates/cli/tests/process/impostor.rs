@@ -101,6 +101,10 @@ fn told(method: &str, path: &str) -> Value {
                 "may_be_first": false, "may_be_removed": false,
             }); 2],
         }),
+        (_, ["rights"]) => json!({
+            "name": HOSTILE, "role": HOSTILE, "read": [{"from": HOSTILE, "to": HOSTILE}],
+            "write": [{"from": HOSTILE, "to": null, "prefix": HOSTILE}],
+        }),
         (_, ["views"]) => json!({
             "cluster_id": HOSTILE, "views": vec![view(); MEMBERS], "members": [view()["joined"][0]],
         }),

@@ -41,6 +41,8 @@ impl Files {
     fn start(&self, cluster: &Cluster, name: &str, role: &str, file: Option<&str>) -> Node {
         let key = self.path("cluster.key");
         let mut run = cluster.run(&["--name", name, "--role", role, "--key-file", &key]);
+        // The workers write without a token.
+        run.arg("--forwarded-role=write");
         run.args(file.map(|file| format!("--managers-key-file={}", self.path(file))));
         Node::start_without_terminal(&run)
     }

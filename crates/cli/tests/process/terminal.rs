@@ -75,6 +75,7 @@ const ASKING: &[&[&str]] = &[
     &["managers", "promote", "bo"],
     &["managers", "demote", "bo"],
     &["keys"],
+    &["rights"],
     &["why", "bo"],
     &["watch", "--no-follow"],
     &["watch", "--no-follow", "--shared"],

@@ -9,6 +9,7 @@ use dui_node::core::{
     Key, Keyring, LeaderNews, ManagersKeyError, ManagersKeys, MemberState, MessageCounter, Role,
     RunId, Unsigned,
 };
+use dui_node::kv::Level;
 use dui_node::{HandleError, Node, Options, StartError};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
@@ -49,7 +50,10 @@ async fn cluster(town: &Town, rest: &str) -> ([Node; 4], LeaderNews) {
             Role::Manager
         };
         let node = Node::start_with(options(town, name, role), file(role, &[1], rest));
-        nodes.push(node.await.unwrap());
+        let node = node.await.unwrap();
+        // The worker writes without a token.
+        node.handle().set_forwarded_role(Level::Write);
+        nodes.push(node);
     }
     let all = Vec::from_iter(&nodes);
     let news = agree(&all, "three vote", |news| news.voters.len() == 3).await;
