@@ -1,6 +1,7 @@
 // Package dui is a client of dui nodes. It reads the members and the leader of a
 // cluster, reads and writes shared and consistent entries, publishes user events, and
-// watches all of them. It also takes locks, asks queries, and answers them.
+// watches all of them. It also takes locks, asks queries and answers them, and registers
+// and finds the instances of services.
 //
 //	client, err := dui.New("127.0.0.1:7777", "127.0.0.1:7778")
 //	...
@@ -22,8 +23,20 @@
 //
 // Every method has a context, and ends when the context is done. A request also waits
 // at most 5 s for each answer; see Client.WithTimeout. Many goroutines can use one
-// Client at the same time. A Client does not have to be closed. A Watch or a Follow
-// ends with its context.
+// Client at the same time. A Client does not have to be closed. A Watch, a Follow or a
+// HeldInstance ends with its context.
+//
+// # Services
+//
+// [Client.Services] lists the instances of services, and can wait for a change.
+// [Client.Register] registers an instance until it is deregistered. [Client.Hold] registers
+// it only while this process runs:
+//
+//	held, err := client.Hold(ctx, dui.Registration{Name: "web", Port: 8080})
+//	...
+//	defer held.Close()
+//
+// An instance belongs to one node, so only a client with one address can change it.
 //
 // # Errors
 //

@@ -9,7 +9,8 @@ import (
 type Kind int
 
 const (
-	// BadAddress means that the address is not valid. The client has sent nothing.
+	// BadAddress means that the address is not valid, or that the client has several
+	// addresses and the request concerns one node. The client has sent nothing.
 	BadAddress Kind = iota + 1
 	// Unreachable means that no node answers at this address. Nothing has changed.
 	Unreachable
@@ -153,6 +154,11 @@ const (
 	CodeForgottenFull      Code = "forgotten_full"
 	CodeNotStored          Code = "not_stored"
 	CodeServesNoAPI        Code = "serves_no_api"
+	CodeBadService         Code = "bad_service"
+	CodeUnknownInstance    Code = "unknown_instance"
+	CodeInstanceTaken      Code = "instance_taken"
+	CodeTooManyInstances   Code = "too_many_instances"
+	CodeInstanceNotStored  Code = "instance_not_stored"
 )
 
 // CodeOf returns the code of a refused request. If the error is not from a node, the

@@ -16,7 +16,7 @@ TEST_S_MAX = 120
 
 
 class Driven:
-    """Makes an AsyncClient behave as a Client. It does the same for its streams and locks."""
+    """Makes an AsyncClient behave as a Client. It does the same for its streams, locks and held instances."""
 
     def __init__(self, inner, loop):
         self._inner = inner
@@ -31,7 +31,7 @@ class Driven:
             answer = method(*args, **options)
             if inspect.iscoroutine(answer):
                 answer = self._loop.run_until_complete(answer)
-            return Driven(answer, self._loop) if isinstance(answer, (Stream, dui.Lock)) else answer
+            return Driven(answer, self._loop) if isinstance(answer, (Stream, dui.Lock, dui.HeldInstance)) else answer
 
         return call
 

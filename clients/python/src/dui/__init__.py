@@ -1,4 +1,4 @@
-"""Client of dui nodes: members and leader of a cluster, shared and consistent entries, locks, events, and watches.
+"""Client of dui nodes: members and leader, shared and consistent entries, locks, services, events, and watches.
 
     import dui
 
@@ -22,6 +22,8 @@ them, and has the same requests for curl.
 
 from .client import *
 from .errors import *
+from .held_instance import *
 from .lock import *
+from .registration import *
 from .types import *
 from .watch import *

@@ -12,16 +12,18 @@ import httpx
 from . import tls
 from .errors import BadToken, Problem
 from .exchange import Body, Call, Exchange
+from .held_instance import HeldInstance, held
 from .lock import Leadership, Lock, Observe, take
 from .nodes import Nodes
 from .paths import duration, escape, path_of, with_query, write_options
+from .registration import Registration
 from .request_id import RequestIds
 from .types import (
-    AskedQuery, BatchResult, BatchResults, ClusterStatus, Compare, ConsistentEntry, ConsistentList, ConsistentWritten,
-    Diagnosis, Discovery, ElectionList, Entry, EventList, GivenUp, KeyList, Leader, Lease, LeaseList, LeaveOutcome,
-    LockList, LockQueue, Manager,
-    ManagerList, Member, MemberList, MemberState, NextQuery, NodeStatus, Operation, Page, QueryResult, Recovered,
-    RecoveredCluster, Rights, SelfInfo, SharedChoice, TxnOperation, TxnResult, UserEvent, ViewList, Why, Written,
+    AskedQuery, BatchResult, BatchResults, CheckStatus, ClusterStatus, Compare, ConsistentEntry, ConsistentList,
+    ConsistentWritten, Diagnosis, Discovery, ElectionList, Entry, EventList, GivenUp, Instance, InstanceList, KeyList,
+    Leader, Lease, LeaseList, LeaveOutcome, LockList, LockQueue, Manager, ManagerList, Member, MemberList, MemberState,
+    NextQuery, NodeStatus, Operation, Page, QueryResult, Recovered, RecoveredCluster, Rights, SelfInfo, SharedChoice,
+    TxnOperation, TxnResult, UserEvent, ViewList, Why, Written,
 )  # fmt: skip
 from .waiting import Blocking, Http, Stream, Suspending, both, finish
 from .watch import Follow, Watch, watch
@@ -93,6 +95,7 @@ class Api:
         )
         self._exchange = Exchange(self._http, nodes, token)
         self._request_ids = RequestIds()
+        self._held: set[HeldInstance] = set()
 
     @property
     def address(self) -> str:
@@ -551,6 +554,70 @@ class Api:
         return (await self._read_agreed(ElectionList, "/v1/elections")).elections
 
     @both
+    async def services(
+        self,
+        name: Optional[str] = None,
+        *,
+        tag: Optional[str] = None,
+        healthy: bool = False,
+        after: Optional[int] = None,
+        wait: float = 60.0,
+    ) -> InstanceList:
+        """The instances of the whole cluster, or those of the service `name`.
+
+        `tag` selects the instances with this tag, and `healthy` the healthy ones. `after` is the
+        `index` of an earlier answer to the same query. With it, the node waits until its answer
+        differs. If `wait` (at most 600 s) is over first, the answer has the same `index`.
+        """
+        path = f"/v1/services/{escape(name)}" if name else "/v1/services"
+        path = with_query(path, tag=tag, healthy="true" if healthy else None)
+        timeout = self._timeout
+        if after is not None:
+            path, timeout = with_query(path, index=after, wait=duration(wait)), timeout + wait
+        return await self._ask(InstanceList, Call("GET", path, timeout, True))
+
+    @both
+    async def register(self, registration: Registration) -> Instance:
+        """Registers an instance at the node, or replaces the instance with the same id.
+
+        An instance belongs to one node. So if the client has several addresses, it sends
+        nothing, and raises `BadAddress`. The same is true for the five methods below.
+        """
+        return await self._ask(Instance, self._registering("/v1/services", registration))
+
+    @both
+    async def hold(self, registration: Registration) -> HeldInstance:
+        """Registers an instance at the node for as long as a request stays open.
+
+        Use the result with `with` or `async with`.
+        """
+        call = self._registering("/v1/services:hold", registration)
+        return await self._exchange.ask(call, lambda body: held(self, body))
+
+    @both
+    async def deregister(self, id: str) -> Instance:
+        """Removes an instance of the node, and returns its last state."""
+        return await self._change_instance("DELETE", id)
+
+    @both
+    async def begin_maintenance(self, id: str, reason: str = "") -> Instance:
+        """Makes an instance of the node unhealthy until `end_maintenance`."""
+        return await self._change_instance("PUT", id, "/maintenance", reason=reason or None)
+
+    @both
+    async def end_maintenance(self, id: str) -> Instance:
+        """Ends the maintenance of an instance of the node."""
+        return await self._change_instance("DELETE", id, "/maintenance")
+
+    @both
+    async def heartbeat(self, id: str, status: CheckStatus = "passing", note: str = "") -> Instance:
+        """Renews the TTL checks of an instance of the node, and gives them this status.
+
+        `note` is text for people.
+        """
+        return await self._change_instance("POST", id, "/heartbeat", status=status, note=note or None)
+
+    @both
     async def leave(self) -> LeaveOutcome:
         """Makes the node leave its cluster, and waits until it has left.
 
@@ -645,6 +712,21 @@ class Api:
         path = with_query(f"/v1/locks/{escape(name)}/acquire", slots=None if slots == 1 else slots)
         return Lock(self, *await take(self, path, who.encode(), ttl, wait))
 
+    def _registering(self, path: str, registration: Registration) -> Call:
+        self._exchange.nodes.require_one()
+        body = json.dumps(registration.json).encode()
+        return Call("POST", path, self._timeout, False, body, {"content-type": "application/json"})
+
+    async def _change_instance(self, method: str, id: str, rest: str = "", **parameters: object) -> Instance:
+        self._exchange.nodes.require_one()
+        path = with_query(f"/v1/instances/{escape(id)}{rest}", **parameters)
+        return await self._ask(Instance, Call(method, path, self._timeout, False))
+
+    async def _end(self) -> None:
+        for instance in self._held.copy():
+            await instance.aclose()
+        await self._http.end()
+
     async def _read_agreed(self, kind: type[T], path: str) -> T:
         """Sends a read that needs the leader."""
         return await self._ask(kind, Call("GET", path, self._agreed_s_max, True))
@@ -709,7 +791,7 @@ class Client(Api):
 
     def close(self) -> None:
         """Closes all connections."""
-        finish(self._http.end())
+        finish(self._end())
 
     def __enter__(self) -> Self:
         return self
@@ -728,7 +810,7 @@ class AsyncClient(Api):
 
     async def aclose(self) -> None:
         """Closes all connections."""
-        await self._http.end()
+        await self._end()
 
     async def __aenter__(self) -> Self:
         return self

@@ -48,7 +48,10 @@ class NoAnswer(Error):
 
 
 class BadAddress(NoAnswer):
-    """The address is not valid. The client has sent nothing."""
+    """The address is not valid, or the client has several and the request concerns one node.
+
+    The client has sent nothing.
+    """
 
     text = "'{address}' is not an address of a node: {why}, for example http://127.0.0.1:7777"
 
@@ -180,5 +183,10 @@ Code = Literal[
     "forgotten_full",
     "not_stored",
     "serves_no_api",
+    "bad_service",
+    "unknown_instance",
+    "instance_taken",
+    "too_many_instances",
+    "instance_not_stored",
 ]
 """The codes of this version. A newer node may have more."""

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import json
 import os
+import socket
 import ssl
 import time
 from collections.abc import Awaitable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Callable, Optional, TypeVar
 
@@ -145,6 +146,15 @@ class Body:
             return read(kind, json.loads(text))
         except (TypeError, ValueError) as why:
             raise NotUnderstood(self.address, str(why)) from why
+
+    def interrupt(self) -> None:
+        """Ends the connection, and with it a `next` that waits in another thread or task.
+
+        `close` is not enough, because a socket stays open while a thread waits for it.
+        """
+        if not self._response.is_closed:
+            with suppress(OSError):
+                self._response.extensions["network_stream"].get_extra_info("socket").shutdown(socket.SHUT_RDWR)
 
     async def close(self) -> None:
         await self._http.close(self._response)

@@ -56,6 +56,12 @@ class Nodes:
         """Whether an address begins with `https://`."""
         return any(base.startswith("https:") for base in self._bases)
 
+    def require_one(self) -> None:
+        """Raises `BadAddress` if there are several nodes."""
+        if len(self._bases) > 1:
+            why = "an instance belongs to one node, so give only the address of that node"
+            raise BadAddress(", ".join(self._bases), why)
+
     def turn_from(self, address: str) -> None:
         """Uses another node from now on.
 

@@ -14,13 +14,13 @@ from typing import Any, Literal, Optional, Union
 from .errors import Problem
 
 __all__ = [
-    "AskedQuery", "BatchResult", "Check", "ClusterStatus", "Compare", "Comparison", "ConsistentEntry", "ConsistentList",
-    "ConsistentWritten", "Diagnosis", "Discovery", "DiskUse", "Entry", "Finding", "GivenUp", "KeyList", "KeyRange",
-    "KeyUse", "Leader", "LeaderState", "Lease", "LeaveOutcome", "LockPlace", "LockQueue", "Manager", "ManagerList",
-    "Member", "MemberCounts", "MemberKeys", "MemberState", "NodeStatus", "Operation", "Page", "Part", "ProviderInfo",
-    "QueryAnswer", "QueryResult", "Recovered", "RecoveredCluster", "Rights", "Role", "SelfInfo", "SharedChoice",
-    "SharedUse", "SilentMember", "TxnOperation", "TxnOperationResult", "TxnResult", "UserEvent", "View", "ViewList",
-    "ViewMember", "Why", "WhyEntry", "Written",
+    "AskedQuery", "BatchResult", "Check", "CheckStatus", "ClusterStatus", "Compare", "Comparison", "ConsistentEntry",
+    "ConsistentList", "ConsistentWritten", "Diagnosis", "Discovery", "DiskUse", "Entry", "Finding", "GivenUp",
+    "Instance", "InstanceCheck", "InstanceList", "KeyList", "KeyRange", "KeyUse", "Leader", "LeaderState", "Lease",
+    "LeaveOutcome", "LockPlace", "LockQueue", "Manager", "ManagerList", "Member", "MemberCounts", "MemberKeys",
+    "MemberState", "NodeStatus", "Operation", "Page", "Part", "ProviderInfo", "QueryAnswer", "QueryResult", "Recovered",
+    "RecoveredCluster", "Rights", "Role", "SelfInfo", "SharedChoice", "SharedUse", "SilentMember", "TxnOperation",
+    "TxnOperationResult", "TxnResult", "UserEvent", "View", "ViewList", "ViewMember", "Why", "WhyEntry", "Written",
 ]  # fmt: skip
 
 Role = Literal["manager", "worker"]
@@ -35,6 +35,8 @@ yet.
 """
 Part = Literal["leader", "voter", "learner", "standby"]
 """The part of a manager. Only members of the managers' group know which managers are learners."""
+CheckStatus = Literal["passing", "warning", "critical"]
+"""The result of a check, or the status of an instance. With `warning`, it is still healthy."""
 SharedChoice = Literal["keep", "discard"]
 """Which shared entries stay, if two sides had no contact for longer than tombstones are kept.
 
@@ -817,3 +819,45 @@ class GivenUp:
 
     id: str
     restart: bool
+
+
+@dataclass(frozen=True)
+class InstanceCheck:
+    """The last result of one check. `reason` explains the status, as text for people."""
+
+    id: str
+    kind: Literal["http", "tcp", "ttl", "command"]
+    status: CheckStatus
+    reason: str
+
+
+@dataclass(frozen=True)
+class Instance:
+    """A registered instance, as the asked node knows it.
+
+    `name` is the name of the service. `node` and `node_id` name the node that has registered the
+    instance. `why` explains the status, as text for people, and is None if nothing is wrong.
+    `maintenance` is the reason for the maintenance, and None outside of maintenance.
+    """
+
+    name: str
+    id: str
+    node: str
+    node_id: str
+    address: str
+    port: int
+    tags: list[str]
+    meta: dict[str, str]
+    weight: int
+    status: CheckStatus
+    why: Optional[str]
+    maintenance: Optional[str]
+    checks: list[InstanceCheck]
+
+
+@dataclass(frozen=True)
+class InstanceList:
+    """The instances that a query selects. `index` identifies this answer. It does not rise."""
+
+    instances: list[Instance]
+    index: int

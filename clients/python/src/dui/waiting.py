@@ -74,6 +74,12 @@ class Blocking:
         else:
             time.sleep(seconds)
 
+    def event(self) -> threading.Event:
+        return threading.Event()
+
+    async def wait(self, event: Any) -> None:
+        event.wait()
+
     def start(self, coroutine: Coroutine[Any, Any, None]) -> Callable[[], object]:
         """Runs a coroutine in another thread. Returns a function that ends its sleeps.
 
@@ -118,6 +124,12 @@ class Suspending:
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
+
+    def event(self) -> asyncio.Event:
+        return asyncio.Event()
+
+    async def wait(self, event: Any) -> None:
+        await event.wait()
 
     def start(self, coroutine: Coroutine[Any, Any, None]) -> Callable[[], object]:
         """Runs a coroutine as a task. Returns a function that cancels it."""
