@@ -12,7 +12,9 @@ from tests.harness import lab, runner
 from tests.harness.result import HOLDS, Figure, Result, Samples
 
 RESULTS, PAGE, README = "bench/results", "docs/benchmarks.md", "README.md"
-TABLES = ("members", "leader", "strain", "shared", "memory", "start", "containers", "suites")
+TABLES = ("members", "leader", "strain", "shared", "services", "memory", "start", "containers", "suites")
+# These tables show their aims themselves. All other aims are in the table "aims".
+OWN_AIMS = ("services",)
 # These tables have a chart with this title. A figure named "ROW: COLUMN" is one of their cells.
 GRIDS = {"put": "Puts", "get": "Linearizable gets", "held": "Memory of a member after the load"}
 # The figures that the README repeats, with their programs.
@@ -72,18 +74,23 @@ def table(heading: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
 
 
 def figures(name: str, results: Iterable[Result]) -> str:
-    rows = [[figure.what, *cells(figure, with_range=True), f"[{result.name}](#run-of-{result.name})"]
+    has_aims = name in OWN_AIMS
+    rows = [[figure.what, *cells(figure, with_range=True), *([aim(figure)] if has_aims else []),
+             f"[{result.name}](#run-of-{result.name})"]
             for result in results for figure in result.figures if figure.table == name]
-    return table(["what", "dui", "peer", "dui ÷ peer", "run"], rows)
+    return table(["what", "dui", "peer", "dui ÷ peer", *(["aim"] if has_aims else []), "run"], rows)
+
+
+def aim(figure: Figure) -> str:
+    if not figure.aim or figure.ratio is None:
+        return ""
+    is_met = figure.ratio >= figure.aim if figure.more_is_better else figure.ratio <= figure.aim
+    return f"{number(figure.aim)}, {'met' if is_met else '**missed**'}"
 
 
 def aims(every: list[Figure]) -> str:
-    rows = []
-    for figure in every:
-        if figure.aim and figure.ratio is not None:
-            is_met = figure.ratio >= figure.aim if figure.more_is_better else figure.ratio <= figure.aim
-            rows.append([figure.what, *cells(figure, with_range=True),
-                         f"{number(figure.aim)}, {'met' if is_met else '**missed**'}"])
+    rows = [[figure.what, *cells(figure, with_range=True), aim(figure)]
+            for figure in every if aim(figure) and figure.table not in OWN_AIMS]
     return table(["what", "dui", "peer", "dui ÷ peer", "aim"], rows)
 
 
