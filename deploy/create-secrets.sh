@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Creates the secrets of a cluster. Existing secrets stay as they are.
 #
-#   deploy/create-secrets.sh DIRECTORY [CLIENT…]
+#   deploy/create-secrets.sh DIRECTORY [CLIENT…] [service:NAME…]
 #
 #   cluster.key    for all nodes: the key with which they encrypt their packets
 #   tokens         for all nodes: the clients of the HTTP API, only as hashes
@@ -9,6 +9,7 @@
 #   managers.pub   for workers: its public half
 #   admin.token    only for managers: the token for commands such as `dui forget`
 #   CLIENT.token   for a program: a token with the role `write`
+#   NAME.token     for the instances of a service: the same, limited to that service
 #
 # If the directory belongs to an existing cluster, a new managers' key does not
 # demand the proof. demand-proof.sh changes that, after all nodes have the key.
@@ -78,16 +79,20 @@ if [[ ! -e "$directory/tokens" ]]; then
     put tokens 444 <<<"${token%%$'\n'*}"
     put admin.token 400 <<<"${token##*$'\n'}"
 fi
-for client in "$@"; do
+clients=("${@#service:}")
+for wanted in "$@"; do
+    client="${wanted#service:}"
+    limit=()
+    [[ "$wanted" == "$client" ]] || limit=(--service "$client")
     [[ ! -e "$directory/$client.token" ]] || continue
     ! cut --delimiter : --fields 2 "$directory/tokens" | grep --quiet --line-regexp --fixed-strings -- "$client" ||
         fail "$directory/tokens has the client '$client', but $client.token is missing: remove its line, or choose another name"
-    token="$(dui token generate --role write --name "$client" </dev/null)"
+    token="$(dui token generate --role write --name "$client" "${limit[@]}" </dev/null)"
     # Containers would not see a file that replaces this one. Its last line may lack an end.
     printf '\n%s\n' "${token%%$'\n'*}" | "${as_root[@]}" tee --append "$directory/tokens" >/dev/null
     put "$client.token" 400 <<<"${token##*$'\n'}"
 done
-echo "create-secrets: $directory has cluster.key, tokens, managers.key, managers.pub," admin.token "${@/%/.token}"
+echo "create-secrets: $directory has cluster.key, tokens, managers.key, managers.pub," admin.token "${clients[@]/%/.token}"
 if grep --quiet --line-regexp 'proof optional' "$directory/managers.pub"; then
     echo "create-secrets: workers can still act as managers: replace all containers, and then run demand-proof.sh"
 fi
