@@ -38,7 +38,7 @@ pub(crate) fn wall_ms() -> u64 {
 }
 
 /// The id of this boot of the machine; `None` if there is no `/proc`.
-pub(crate) fn boot() -> Option<String> {
+pub fn boot() -> Option<String> {
     let id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     Some(id.trim().into()).filter(|id: &String| !id.is_empty())
 }

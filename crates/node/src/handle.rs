@@ -16,13 +16,14 @@ use crate::event_loop::core_handle::{CoreHandle, HandleError, Request};
 use crate::event_loop::leave::LeaveOutcome;
 use crate::event_loop::replies::ReplyTo;
 use crate::health::Monitor;
-use crate::history::{EventStream, History};
+use crate::history::{EventStream, History, NodeEvent};
 use crate::kit::Kit;
 use crate::limits::budget::Budget;
 use crate::managers::ManagersState;
 use crate::query::Desk;
 use crate::rpc::{RpcClient, Tunnels};
 use crate::shared::{SharedWrite, WriteRequest, WriteResult};
+use crate::storage::small_files::SmallFiles;
 use crate::streams::Security;
 use crate::timings::Timings;
 
@@ -89,6 +90,7 @@ pub struct Handle {
     pub(crate) budget: Budget,
     /// How long syncs of shared entries take. The value is `None` without a data directory.
     pub(crate) shared_syncs: Option<Timings>,
+    pub(crate) small_files: Option<SmallFiles>,
     pub(crate) leave_timeout: Duration,
 }
 
@@ -333,6 +335,21 @@ impl Handle {
         Ok(self.history.subscribe(after))
     }
 
+    /// Subscribes to the events from now on that `wants` selects. Other events do not wake the
+    /// reader. Select [`NodeEvent::Reset`] too, or missed events go unnoticed.
+    pub fn subscribe_to(&self, wants: fn(&NodeEvent) -> bool) -> EventStream {
+        self.history.subscribe_to(wants)
+    }
+
+    /// Whether this node has ended its first search for peers, and has their shared entries.
+    ///
+    /// # Errors
+    /// [`HandleError::Stopped`].
+    pub async fn has_entries_of_peers(&self) -> Result<bool, HandleError> {
+        let has = |peer: &mut Peer, now| peer.sync_entries(now) && peer.settled(now);
+        self.core.ask(has).await
+    }
+
     /// The budget that limits the memory for requests and answers in progress. See
     /// [`Options::request_bytes_max`](crate::Options::request_bytes_max).
     pub fn budget(&self) -> &Budget {
@@ -342,6 +359,12 @@ impl Handle {
     /// The data directory. See [`Options::data_dir`](crate::Options::data_dir).
     pub fn data_dir(&self) -> Option<&Path> {
         self.kit.data_dir.as_deref()
+    }
+
+    /// `None` without a data directory.
+    #[doc(hidden)]
+    pub fn small_files(&self) -> Option<SmallFiles> {
+        self.small_files.clone()
     }
 
     /// The free bytes on the disk of the data directory; `None` without a data

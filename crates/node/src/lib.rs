@@ -47,6 +47,7 @@ mod storage;
 mod streams;
 mod timings;
 
+pub use clock::boot as boot_id;
 pub use discovery::ProviderState;
 pub use doctor::examine_here;
 pub use dui_core as core;
@@ -60,6 +61,7 @@ pub use handle::{Handle, SharedEntry, SharedPage, Status};
 pub use history::{EventStream, NodeEvent, Sequenced};
 pub use host::holder::Holder;
 pub use host::host_ip::HostIp;
+pub use host::interfaces::own_addresses;
 pub use host::place::{NoPlace, Place};
 pub use host::ports::bind_tcp;
 pub use limits::admission::{Admission, Admitted, Bounds};
@@ -79,4 +81,5 @@ pub use query::{Answer, NoAnswer, QUERY_BYTES_MAX, QUERY_TIME_MAX, Queries, Quer
 pub use resolve::addresses_of;
 pub use shared::{SharedWrite, WriteFailure, WriteResult};
 pub use storage::StorageError;
+pub use storage::small_files::SmallFiles;
 pub use timings::Timings;

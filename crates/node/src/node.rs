@@ -40,6 +40,7 @@ use crate::own::tags::check_tags;
 use crate::own::{managers_keys, own_keys, own_tags};
 use crate::query::{Desk, QueryService};
 use crate::rpc::{Prover, RpcClient, RpcServer};
+use crate::storage::small_files::SmallFiles;
 use crate::storage::{Reckoning, State, StorageError, Store, Writer, off_thread};
 use crate::streams::{Security, Streams};
 use crate::{clock, entries, service};
@@ -160,6 +161,7 @@ impl Node {
         };
         let id = state.id;
         let store = store.map(Arc::new);
+        let small_files = store.as_ref().map(Arc::downgrade).map(SmallFiles);
         let (data_dir, kept) = match store.clone() {
             Some(store) => {
                 let (entries, kept) = load(&store).await?;
@@ -296,6 +298,7 @@ impl Node {
             security,
             budget,
             shared_syncs,
+            small_files,
             leave_timeout: options.leave_timeout,
         };
         if takes_part {

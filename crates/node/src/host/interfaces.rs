@@ -77,7 +77,7 @@ impl Interface {
 }
 
 /// All addresses of this machine, including the addresses of interfaces that are down.
-pub(crate) fn own_addresses() -> BTreeSet<IpAddr> {
+pub fn own_addresses() -> BTreeSet<IpAddr> {
     let entries = getifaddrs().into_iter().flatten();
     let address = |entry: InterfaceAddress| {
         let storage = entry.address?;

@@ -16,6 +16,7 @@ mod access;
 mod format;
 mod owner;
 mod reckoning;
+pub(crate) mod small_files;
 mod state;
 mod writer;
 
