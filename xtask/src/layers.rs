@@ -39,11 +39,29 @@ const CRATES: &[(&str, &[&str])] = &[
             "dui-sim",
         ],
     ),
+    ("dui-catalog", &["dui-core", "dui-sim"]),
+    ("dui-services", &["dui-catalog", "dui-node"]),
     ("dui-etcd", &["dui-node", "dui-kv"]),
-    ("dui-api", &["dui-etcd", "dui-node", "dui-client", "dui-kv"]),
+    (
+        "dui-api",
+        &[
+            "dui-etcd",
+            "dui-services",
+            "dui-node",
+            "dui-client",
+            "dui-kv",
+        ],
+    ),
     (
         "dui-cli",
-        &["dui-api", "dui-etcd", "dui-node", "dui-client", "dui-sim"],
+        &[
+            "dui-api",
+            "dui-etcd",
+            "dui-services",
+            "dui-node",
+            "dui-client",
+            "dui-sim",
+        ],
     ),
     ("xtask", &[]),
 ];

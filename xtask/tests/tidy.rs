@@ -8,7 +8,12 @@ use xtask::{absence, circles, layers, links, purity, ratchet, rust, sources};
 
 const CORE: &str = "crates/core/src/";
 /// Crates that must be pure. Their tests must be pure, too.
-const PURE: &[&str] = &[CORE, "crates/kv/src/", "crates/sim/src/"];
+const PURE: &[&str] = &[
+    CORE,
+    "crates/catalog/src/",
+    "crates/kv/src/",
+    "crates/sim/src/",
+];
 /// Crates that must be pure, but whose tests are exempt. One of these tests reads a clock
 /// to print its own duration.
 const PURE_BUT_TESTS: &[&str] = &["crates/managers/src/"];

@@ -1,0 +1,420 @@
+//! Catalog: the instances of all nodes, joined with the member list.
+//!
+//! When a node goes down, its instances often still run: dui is being upgraded, or the observer is
+//! the one that is cut off. They are dropped at once, because the others can serve. But for a short
+//! *grace*, they are the last resort of a lookup that would otherwise find nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use dui_core::{Member, MemberState, Mono, NodeId, Now};
+
+use crate::record::{Instance, Slot, Status};
+
+const GRACE: Duration = Duration::from_secs(30);
+
+type Place = (NodeId, Slot);
+
+/// A member, as the catalog shows it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Node {
+    /// Its id.
+    pub id: NodeId,
+    /// Its name. Several members can have the same.
+    pub name: String,
+    /// Its name, with a part of its id if that is needed to make it unique.
+    pub label: String,
+    /// Its peer address.
+    pub address: SocketAddr,
+    /// Whether it runs.
+    pub presence: Presence,
+    /// Whether it has left or is forgotten. It is then shown only during its grace.
+    pub has_left: bool,
+}
+
+/// Whether a node runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Presence {
+    /// It is alive, or only suspect.
+    Up,
+    /// It went down a moment ago.
+    InGrace,
+    /// It is down.
+    Down,
+}
+
+/// An instance in the answer to a lookup.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Listed {
+    /// Its owner.
+    pub node: Arc<Node>,
+    /// What the owner has published.
+    pub instance: Arc<Instance>,
+    /// Whether the node vouches for it: the node is up and has the instance's holder, or the lookup
+    /// has no better instance.
+    pub node_counts: bool,
+}
+
+impl Listed {
+    /// An instance of a node that is up.
+    pub fn new(node: Arc<Node>, instance: Instance) -> Self {
+        Self {
+            node,
+            instance: Arc::new(instance),
+            node_counts: true,
+        }
+    }
+
+    /// The status of the instance, or critical if its node is down.
+    pub fn status(&self) -> Status {
+        match self.node_counts {
+            true => self.instance.status(),
+            false => Status::Critical,
+        }
+    }
+
+    /// Whether it should get requests.
+    pub fn is_healthy(&self) -> bool {
+        self.status() != Status::Critical
+    }
+
+    /// Its IP address or host name.
+    pub fn address(&self) -> String {
+        match self.instance.address.as_str() {
+            "" => self.node.address.ip().to_string(),
+            own => own.into(),
+        }
+    }
+
+    /// Its share of the requests now.
+    pub fn weight(&self) -> u16 {
+        let weight = match self.status() {
+            Status::Warning => self.instance.warning_weight,
+            _ => self.instance.weight,
+        };
+        weight as u16
+    }
+
+    /// What is wrong with it, for people.
+    pub fn why(&self) -> Option<String> {
+        let with = |what: &str, reason: &str| match reason {
+            "" => what.to_owned(),
+            reason => format!("{what}: {reason}"),
+        };
+        let (node, it) = (&self.node, &self.instance);
+        let doubt = match node.presence {
+            Presence::Up => it
+                .awaits_holder
+                .then_some("its node has restarted, and waits for its process"),
+            _ if node.has_left => Some("its node has left"),
+            _ => Some("its node has failed"),
+        };
+        if let Some(doubt) = doubt {
+            let but = if self.node_counts {
+                ", but no other instance is healthy"
+            } else {
+                ""
+            };
+            return Some(format!("{doubt}{but}"));
+        }
+        let worst = it.checks.iter().min_by_key(|check| check.status());
+        match (&it.node_maintenance, &it.maintenance) {
+            (Some(reason), _) => Some(with("its node is in maintenance", reason)),
+            (_, Some(reason)) => Some(with("maintenance", reason)),
+            _ => worst
+                .filter(|check| check.status() != Status::Passing)
+                .map(|check| with(&format!("{} check", check.kind), &check.reason)),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+struct Service {
+    version: u64,
+    instances: BTreeMap<Place, Arc<Instance>>,
+}
+
+/// The instances of all nodes. A change of one costs O(log n).
+#[derive(Debug, Default)]
+pub struct Catalog {
+    nodes: BTreeMap<NodeId, Arc<Node>>,
+    /// The nodes of each name, in lower case.
+    names: BTreeMap<String, BTreeSet<NodeId>>,
+    /// When the grace of each node ends.
+    graces: BTreeMap<NodeId, Mono>,
+    /// Also those of unknown nodes, whose entries can arrive before they do.
+    instances: BTreeMap<Place, Arc<Instance>>,
+    /// The instances of nodes in grace that a successor has registered again. What the successor
+    /// says about them is newer, even if it has removed them since.
+    succeeded: BTreeSet<Place>,
+    /// By name, in lower case.
+    services: BTreeMap<String, Service>,
+    version: u64,
+}
+
+impl Catalog {
+    // --- getters ---
+
+    /// A number that changes whenever anything does. It has no meaning for another node.
+    pub fn version(&self) -> u64 {
+        self.version
+    }
+
+    /// The same for one service.
+    pub fn version_of(&self, name: &str) -> u64 {
+        self.service(name).map_or(0, |service| service.version)
+    }
+
+    /// The names of all services, in lower case and sorted.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.services.keys().map(String::as_str)
+    }
+
+    /// The instances of a service that are `wanted`, healthy or not, in the same order on each node.
+    pub fn look_up(&self, name: &str, wanted: impl Fn(&Instance) -> bool) -> Vec<Listed> {
+        let all = self.service(name).into_iter().flat_map(|it| &it.instances);
+        let all = all.filter(|(place, it)| wanted(it) && !self.succeeded.contains(place));
+        let listed = all.filter_map(|((node, _), instance)| {
+            let node = self.nodes.get(node)?.clone();
+            Some(Listed {
+                node_counts: node.presence == Presence::Up && !instance.awaits_holder,
+                node,
+                instance: instance.clone(),
+            })
+        });
+        let mut listed: Vec<Listed> = listed.collect();
+        if !listed.iter().any(Listed::is_healthy) {
+            for it in &mut listed {
+                let is_resort =
+                    it.node.presence != Presence::Down && it.instance.status() != Status::Critical;
+                it.node_counts |= is_resort;
+            }
+        }
+        listed
+    }
+
+    /// All nodes, sorted by id.
+    pub fn nodes(&self) -> impl Iterator<Item = &Arc<Node>> {
+        self.nodes.values()
+    }
+
+    /// The node with this id.
+    pub fn node(&self, id: NodeId) -> Option<&Arc<Node>> {
+        self.nodes.get(&id)
+    }
+
+    /// The nodes that have this name or this label, in any case of its letters.
+    pub fn named(&self, name: &str) -> impl Iterator<Item = &Arc<Node>> {
+        let stem = name.rsplit_once('-').map(|(stem, _)| stem);
+        let ids = [name]
+            .into_iter()
+            .chain(stem)
+            .filter_map(|it| self.names.get(&it.to_ascii_lowercase()));
+        let is_it = move |node: &&Arc<Node>| {
+            node.name.eq_ignore_ascii_case(name) || node.label.eq_ignore_ascii_case(name)
+        };
+        ids.flatten().map(|id| &self.nodes[id]).filter(is_it)
+    }
+
+    /// The instances that one node has published.
+    pub fn of_node(&self, node: NodeId) -> impl Iterator<Item = (u16, &Instance)> {
+        let all = self.instances.range((node, 0)..=(node, Slot::MAX));
+        all.map(|((_, slot), instance)| (*slot, &**instance))
+    }
+
+    pub(crate) fn get(&self, place: Place) -> Option<&Instance> {
+        self.instances.get(&place).map(Arc::as_ref)
+    }
+
+    fn service(&self, name: &str) -> Option<&Service> {
+        self.services.get(&name.to_ascii_lowercase())
+    }
+
+    // --- inputs ---
+
+    /// Forgets everything. Versions go on, so that no waiting reader misses the change.
+    pub(crate) fn clear(&mut self) {
+        *self = Self {
+            version: self.version + 1,
+            ..Self::default()
+        };
+    }
+
+    pub(crate) fn set_instance(&mut self, place: Place, instance: Option<Instance>) {
+        if self.get(place) == instance.as_ref() {
+            return;
+        }
+        self.version += 1;
+        if let Some(old) = self.instances.remove(&place) {
+            let name = old.name.to_ascii_lowercase();
+            let service = self.touch(&name);
+            service.instances.remove(&place);
+            if service.instances.is_empty() {
+                self.services.remove(&name);
+            }
+        }
+        if let Some(new) = instance.map(Arc::new) {
+            self.touch(&new.name).instances.insert(place, new.clone());
+            self.instances.insert(place, new);
+            self.succeed(place);
+        }
+    }
+
+    pub(crate) fn set_member(&mut self, now: Now, member: &Member) {
+        let presence = match (
+            member.state,
+            self.nodes.get(&member.id).map(|it| it.presence),
+        ) {
+            (MemberState::Alive | MemberState::Suspect, _) => {
+                self.graces.remove(&member.id);
+                Presence::Up
+            }
+            (_, None | Some(Presence::Up)) => {
+                let over = Duration::from_millis(now.wall_ms.saturating_sub(member.since_ms));
+                self.graces
+                    .insert(member.id, now.mono + GRACE.saturating_sub(over));
+                Presence::InGrace
+            }
+            (_, Some(known)) => known,
+        };
+        self.set_node(Node {
+            id: member.id,
+            name: member.name.to_string(),
+            label: String::new(),
+            address: member.address,
+            presence,
+            has_left: member.state == MemberState::Left,
+        });
+        self.tick(now.mono);
+    }
+
+    /// A node without a data directory is forgotten as soon as its successor answers, which is
+    /// before its instances have registered again. So it keeps its grace.
+    pub(crate) fn forget(&mut self, now: Now, member: &Member) {
+        if self.nodes.contains_key(&member.id) {
+            let mut member = member.clone();
+            (member.state, member.since_ms) = (MemberState::Left, now.wall_ms);
+            self.set_member(now, &member);
+        }
+    }
+
+    // --- time ---
+
+    pub(crate) fn deadline(&self) -> Option<Mono> {
+        self.graces.values().min().copied()
+    }
+
+    pub(crate) fn tick(&mut self, now: Mono) {
+        let over: Vec<_> = self.graces.extract_if(.., |_, end| *end <= now).collect();
+        for (id, _) in over {
+            self.set_node(Node {
+                presence: Presence::Down,
+                ..Node::clone(&self.nodes[&id])
+            });
+        }
+    }
+
+    // --- helpers ---
+
+    fn touch(&mut self, name: &str) -> &mut Service {
+        let service = self.services.entry(name.to_ascii_lowercase()).or_default();
+        service.version = self.version;
+        service
+    }
+
+    /// Hides what a node in grace has published about the process of this instance.
+    fn succeed(&mut self, place: Place) {
+        let node = self
+            .nodes
+            .get(&place.0)
+            .filter(|it| it.presence == Presence::Up);
+        let Some((node, new)) = node.zip(self.instances.get(&place)) else {
+            return;
+        };
+        let former = self.graces.keys().filter(|id| {
+            self.nodes
+                .get(id)
+                .is_some_and(|it| it.address.ip() == node.address.ip())
+        });
+        let all = former.flat_map(|id| self.instances.range((*id, 0)..=(*id, Slot::MAX)));
+        let is_same = |old: &Instance| {
+            (&old.name, &old.id, &old.address, old.port)
+                == (&new.name, &new.id, &new.address, new.port)
+        };
+        self.succeeded
+            .extend(all.filter(|(_, old)| is_same(old)).map(|(place, _)| *place));
+    }
+
+    fn set_node(&mut self, mut node: Node) {
+        let (id, name) = (node.id, node.name.to_ascii_lowercase());
+        let old = self.nodes.get(&id).cloned();
+        node.label = old
+            .as_ref()
+            .map(|old| old.label.clone())
+            .unwrap_or_default();
+        if old.as_deref() == Some(&node) {
+            return;
+        }
+        self.nodes.remove(&id);
+        if let Some(old) = old.map(|old| old.name.to_ascii_lowercase()) {
+            self.names.entry(old.clone()).or_default().remove(&id);
+            self.relabel(&old);
+        }
+        if !(node.has_left && node.presence == Presence::Down) {
+            self.nodes.insert(id, Arc::new(node));
+            self.names.entry(name.clone()).or_default().insert(id);
+            self.relabel(&name);
+        }
+        if self
+            .nodes
+            .get(&id)
+            .is_none_or(|it| it.presence == Presence::Up)
+        {
+            self.succeeded.retain(|place| place.0 != id);
+            // Its entries can have arrived before it.
+            let slots: Vec<Slot> = self.of_node(id).map(|(slot, _)| slot).collect();
+            slots.into_iter().for_each(|slot| self.succeed((id, slot)));
+        }
+        self.touch_node(id);
+    }
+
+    /// Traefik keeps one instance for each pair of node and id, so nodes need unique labels. A node
+    /// that is up keeps its plain name beside namesakes that are down.
+    fn relabel(&mut self, name: &str) {
+        let ids = self.names.remove(name).unwrap_or_default();
+        let is_up = |node: &Node| node.presence == Presence::Up;
+        let up = ids.iter().filter(|id| is_up(&self.nodes[id])).count();
+        for id in &ids {
+            let node = &self.nodes[id];
+            let label = match ids.len() == 1 || up == 1 && is_up(node) {
+                true => node.name.clone(),
+                false => format!("{}-{:.8}", node.name, id.to_string()),
+            };
+            if label != node.label {
+                self.nodes.insert(
+                    *id,
+                    Arc::new(Node {
+                        label,
+                        ..Node::clone(node)
+                    }),
+                );
+                self.touch_node(*id);
+            }
+        }
+        if !ids.is_empty() {
+            self.names.insert(name.into(), ids);
+        }
+    }
+
+    fn touch_node(&mut self, id: NodeId) {
+        self.version += 1;
+        let names: BTreeSet<String> = self.of_node(id).map(|(_, it)| it.name.clone()).collect();
+        for name in names {
+            self.touch(&name);
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! Check state: turns the results of one check into a status that changes rarely.
+//!
+//! Each change is a write that reaches every node. A worse result counts at once, because requests
+//! would fail. A better result must first last for a *hold time*, which doubles while the check
+//! keeps failing. So a flapping instance stays out, and costs two writes a minute at most.
+
+use std::time::Duration;
+
+use dui_core::Mono;
+
+use crate::record::Status;
+
+/// A restart or two of an instance are no flapping.
+const FREE_FAILURES: u32 = 2;
+const HOLD_MIN: Duration = Duration::from_secs(1);
+const HOLD_MAX: Duration = Duration::from_secs(60);
+/// After this time without a failure, the earlier ones are forgotten.
+const CALM: Duration = Duration::from_secs(300);
+/// How long a reason stays although the check fails in another way.
+const REASON_LIFE: Duration = Duration::from_secs(60);
+const REASON_CHARS_MAX: usize = 200;
+
+#[derive(Clone, Debug)]
+pub(crate) struct CheckState {
+    pub(crate) status: Status,
+    pub(crate) reason: String,
+    /// When the status last changed, or the instance was last registered.
+    since: Mono,
+    /// From when on another reason for the same status is published.
+    reason_until: Mono,
+    /// A better result, and when its hold time ends.
+    better: Option<(Mono, Status, String)>,
+    failures: u32,
+    last_failure: Mono,
+    /// Whether the last change was for the worse. Getting worse still is the same failure.
+    is_failing: bool,
+    /// When the last heartbeat stops to count.
+    expires: Option<Mono>,
+}
+
+impl CheckState {
+    pub(crate) fn new(now: Mono, status: Status, reason: &str) -> Self {
+        Self {
+            status,
+            reason: shown(status, reason),
+            since: now,
+            reason_until: now,
+            better: None,
+            failures: 0,
+            last_failure: now,
+            is_failing: false,
+            expires: None,
+        }
+    }
+
+    /// Since when the check is critical without a sign of recovery.
+    pub(crate) fn critical_since(&self) -> Option<Mono> {
+        (self.status == Status::Critical && self.better.is_none()).then_some(self.since)
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Mono> {
+        let held_until = self.better.as_ref().map(|better| better.0);
+        held_until.into_iter().chain(self.expires).min()
+    }
+
+    pub(crate) fn expect_heartbeat(&mut self, by: Mono) {
+        self.expires = Some(by);
+    }
+
+    /// Starts the time to deregistration anew, for a new registration whose ttl may be shorter.
+    pub(crate) fn register(&mut self, now: Mono, ttl: Option<Duration>) {
+        self.since = now;
+        self.expires = self.expires.zip(ttl).map(|(at, ttl)| at.min(now + ttl));
+    }
+
+    pub(crate) fn report(&mut self, now: Mono, status: Status, reason: &str) {
+        let reason = shown(status, reason);
+        if status > self.status {
+            let due = self.better.take().map_or(now + self.hold(now), |it| it.0);
+            self.better = Some((due, status, reason));
+            return self.end_hold(now);
+        }
+        if self.better.take().is_some() {
+            self.last_failure = now;
+        }
+        if status < self.status {
+            if now >= self.last_failure + CALM {
+                self.failures = 0;
+            }
+            self.failures = self.failures.saturating_add(u32::from(!self.is_failing));
+            self.last_failure = now;
+            self.change(now, status, reason);
+        } else if reason != self.reason && now >= self.reason_until {
+            (self.reason, self.reason_until) = (reason, now + REASON_LIFE);
+        }
+    }
+
+    pub(crate) fn tick(&mut self, now: Mono) {
+        if self.expires.take_if(|at| *at <= now).is_some() {
+            self.report(now, Status::Critical, "no heartbeat came in time");
+        }
+        self.end_hold(now);
+    }
+
+    fn end_hold(&mut self, now: Mono) {
+        if let Some((_, status, reason)) = self.better.take_if(|it| it.0 <= now) {
+            self.change(now, status, reason);
+        }
+    }
+
+    fn change(&mut self, now: Mono, status: Status, reason: String) {
+        self.is_failing = status < self.status;
+        (self.status, self.since) = (status, now);
+        (self.reason, self.reason_until) = (reason, now + REASON_LIFE);
+    }
+
+    fn hold(&self, now: Mono) -> Duration {
+        let flaps = self.failures.checked_sub(FREE_FAILURES + 1);
+        match flaps.filter(|_| now < self.last_failure + CALM) {
+            None => Duration::ZERO,
+            Some(doublings) => HOLD_MAX.min(HOLD_MIN * 2u32.pow(doublings.min(6))),
+        }
+    }
+}
+
+/// A passing check has no reason, so the notes of heartbeats cause no writes.
+fn shown(status: Status, reason: &str) -> String {
+    match status {
+        Status::Passing => String::new(),
+        _ => short(reason),
+    }
+}
+
+/// Cuts a client's text to what is published.
+pub(crate) fn short(reason: &str) -> String {
+    reason.chars().take(REASON_CHARS_MAX).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_counts_at_once_and_each_recovery_from_the_third_takes_longer() {
+        let mut now = Mono::ZERO;
+        let mut check = CheckState::new(now, Status::Passing, "");
+        let mut hold_after = |pause: Duration| {
+            now += pause;
+            check.report(now, Status::Warning, "slow");
+            check.report(now, Status::Critical, "refused");
+            assert_eq!(check.status, Status::Critical);
+            check.report(now, Status::Passing, "");
+            let hold = check.deadline().unwrap_or(now) - now;
+            now += hold;
+            check.tick(now);
+            assert_eq!(check.status, Status::Passing);
+            hold.as_secs()
+        };
+        let holds = [HOLD_MIN; 10].map(&mut hold_after);
+        assert_eq!(holds, [0, 0, 1, 2, 4, 8, 16, 32, 60, 60]);
+        assert_eq!(hold_after(CALM), 0);
+    }
+
+    #[test]
+    fn a_check_that_flaps_for_an_hour_changes_a_few_times() {
+        let mut check = CheckState::new(Mono::ZERO, Status::Passing, "");
+        let mut changes = 0;
+        for second in 0..3_600 {
+            let (now, before) = (Mono::from_secs(second), check.status);
+            let status = [Status::Critical, Status::Passing][second as usize % 2];
+            check.tick(now);
+            check.report(now, status, "");
+            changes += u32::from(check.status != before);
+        }
+        assert!(
+            changes < 10 && check.status == Status::Critical,
+            "{changes}"
+        );
+    }
+}

@@ -1,0 +1,237 @@
+//! DNS: the answers, as a resolver decodes them.
+
+use std::collections::BTreeSet;
+
+use dui_catalog::dns::{Endpoint, Finding, Request, Transport};
+use dui_sim::Dice;
+use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query, ResponseCode};
+use hickory_proto::rr::{Name, Record, RecordType};
+use serde_json::json;
+
+use crate::site::Site;
+
+fn query(name: &str, kind: RecordType, edns_bytes: Option<u16>) -> Message {
+    let mut query = Message::new(7, MessageType::Query, OpCode::Query);
+    query.add_query(Query::query(Name::from_ascii(name).unwrap(), kind));
+    query.edns = edns_bytes.map(|bytes| Edns::new().set_max_payload(bytes).clone());
+    query
+}
+
+fn reply(site: &Site, query: &[u8], transport: Transport, seed: u64) -> Option<Vec<u8>> {
+    match Request::decode(query, transport) {
+        Ok(request) => request.answer(request.subject().find(site.agents[0].catalog()), seed),
+        Err(refusal) => refusal,
+    }
+}
+
+fn ask(site: &Site, query: &Message) -> Message {
+    Message::from_vec(&reply(site, &query.to_vec().unwrap(), Transport::Udp, 1).unwrap()).unwrap()
+}
+
+fn texts(records: &[Record]) -> String {
+    let all: BTreeSet<String> = records.iter().map(|it| it.data.to_string()).collect();
+    assert_eq!(all.len(), records.len(), "a record comes twice");
+    Vec::from_iter(all).join(", ")
+}
+
+fn site() -> Site {
+    let mut site = Site::of(&["ann", "bo.lan"]);
+    site.register(
+        1,
+        json!({"name": "Web", "port": 80, "tags": ["V1.2"], "weight": 5}),
+    );
+    site.register(1, json!({"name": "web", "port": 81}));
+    site.register(
+        0,
+        json!({"name": "web", "port": 82, "address": "fd00::1", "tags": ["six"]}),
+    );
+    site.register(
+        0,
+        json!({"name": "web", "port": 83, "checks": [{"ttl": "1s"}]}),
+    );
+    site.register(0, json!({"name": "down", "checks": [{"ttl": "1s"}]}));
+    site.register(
+        0,
+        json!({"name": "db", "port": 5432, "address": "db.example"}),
+    );
+    site
+}
+
+#[test]
+fn each_form_of_a_name_has_its_records() {
+    use RecordType::{A, AAAA, SOA, SRV};
+    let site = site();
+    let six = "fd000000000000000000000000000001.addr";
+    let all = format!("1 1 81 0a000001.addr.dui., 1 1 82 {six}.dui., 1 5 80 0a000001.addr.dui.");
+    for (name, kind, records) in [
+        ("wEb.Service.DUI.", A, "10.0.0.1"),
+        ("web.service.dc1.consul.", AAAA, "fd00::1"),
+        ("web.service.dui.", SRV, &all),
+        ("_web._tcp.service.dui.", SRV, &all),
+        (
+            "_web._six.service.consul.",
+            SRV,
+            &format!("1 1 82 {six}.consul."),
+        ),
+        ("v1.2.web.service.dui.", SRV, "1 5 80 0a000001.addr.dui."),
+        ("db.service.dui.", A, "db.example."),
+        ("db.service.dui.", SRV, "1 1 5432 db.example."),
+        ("BO.lan.node.dui.", A, "10.0.0.1"),
+        ("7f000009.addr.dc1.consul.", A, "127.0.0.9"),
+        (&format!("{six}.dui."), AAAA, "fd00::1"),
+        ("dui.", SOA, "dui. dui. 1 3600 600 86400 0"),
+    ] {
+        let answer = ask(&site, &query(name, kind, None));
+        assert_eq!(texts(&answer.answers), records, "{name}");
+        assert!(answer.metadata.authoritative && !answer.metadata.recursion_available);
+        assert!(
+            answer
+                .answers
+                .iter()
+                .all(|it| it.ttl == 0 && it.name.to_ascii() == name)
+        );
+    }
+    let answer = ask(&site, &query("web.service.dui.", SRV, None));
+    assert_eq!(texts(&answer.additionals), "10.0.0.1, fd00::1");
+}
+
+#[test]
+fn a_missing_name_differs_from_a_missing_type_and_neither_is_cached() {
+    use ResponseCode::{NXDomain, NoError, Refused};
+    let site = site();
+    for (name, code) in [
+        ("down.service.dui.", NXDomain),
+        ("none.web.service.dui.", NXDomain),
+        ("cy.node.dui.", NXDomain),
+        ("xyz.addr.dui.", NXDomain),
+        ("web.service.dc2.consul.", NXDomain),
+        ("web.service.dui.", NoError),
+        ("service.consul.", NoError),
+        ("_tcp.service.dc1.consul.", NoError),
+        ("example.org.", Refused),
+        (".", Refused),
+    ] {
+        let answer = ask(&site, &query(name, RecordType::MX, None));
+        assert_eq!(
+            (answer.metadata.response_code, answer.answers.len()),
+            (code, 0),
+            "{name}"
+        );
+        let is_uncached =
+            texts(&answer.authorities).ends_with(" 0") && answer.authorities[0].ttl == 0;
+        assert_eq!(is_uncached, code != Refused, "{name}");
+    }
+}
+
+#[test]
+fn an_answer_fills_its_packet_with_other_instances_each_time() {
+    let mut site = Site::of(&["ann"]);
+    (1..=250).for_each(|at| {
+        site.register(
+            0,
+            json!({"name": "web", "port": at, "address": format!("10.1.0.{at}")}),
+        )
+    });
+    for (kind, edns, transport, bytes_max, count) in [
+        (RecordType::A, None, Transport::Udp, 512, 29),
+        (RecordType::A, Some(1), Transport::Udp, 512, 29),
+        (RecordType::A, Some(1_232), Transport::Udp, 1_232, 74),
+        (RecordType::SRV, Some(65_535), Transport::Udp, 8_192, 191),
+        (RecordType::SRV, None, Transport::Tcp, 65_535, 250),
+    ] {
+        let query = query("web.service.dui.", kind, edns).to_vec().unwrap();
+        let [one, other] = [1, 2].map(|seed| reply(&site, &query, transport, seed).unwrap());
+        let answer = Message::from_vec(&one).unwrap();
+        assert!(one.len() <= bytes_max && one != other);
+        assert_eq!(
+            (answer.answers.len(), answer.metadata.truncation),
+            (count, count < 250)
+        );
+        assert_eq!(answer.edns.is_some(), edns.is_some());
+    }
+}
+
+#[test]
+fn instances_with_host_names_take_turns_as_the_one_cname() {
+    let mut site = site();
+    site.register(1, json!({"name": "db", "address": "db2.example"}));
+    let query = query("db.service.dui.", RecordType::A, None)
+        .to_vec()
+        .unwrap();
+    let answer =
+        |seed| Message::from_vec(&reply(&site, &query, Transport::Udp, seed).unwrap()).unwrap();
+    let all: BTreeSet<String> = (0..20).map(|seed| texts(&answer(seed).answers)).collect();
+    assert_eq!(Vec::from_iter(all), ["db.example.", "db2.example."]);
+}
+
+#[test]
+fn a_wrong_query_gets_its_code_and_an_answer_gets_nothing() {
+    let site = site();
+    let code = |change: fn(&mut Message)| {
+        let mut query = query("web.service.dui.", RecordType::A, Some(512));
+        change(&mut query);
+        let bytes = reply(&site, &query.to_vec().unwrap(), Transport::Udp, 1)?;
+        Some(u16::from(
+            Message::from_vec(&bytes).unwrap().metadata.response_code,
+        ))
+    };
+    assert_eq!(
+        code(|it| it.metadata.message_type = MessageType::Response),
+        None
+    );
+    assert_eq!(code(|it| it.queries.clear()), Some(1));
+    assert_eq!(code(|it| it.metadata.op_code = OpCode::Update), Some(4));
+    assert_eq!(
+        code(|it| it.queries[0].query_type = RecordType::AXFR),
+        Some(5)
+    );
+    assert_eq!(
+        code(|it| _ = it.edns.as_mut().unwrap().set_version(1)),
+        Some(16)
+    );
+}
+
+#[test]
+fn any_damaged_query_gets_a_valid_answer_or_none() {
+    let (site, mut dice) = (site(), Dice::new(1));
+    let whole = query("_web._tcp.service.dui.", RecordType::SRV, Some(512))
+        .to_vec()
+        .unwrap();
+    for _ in 0..20_000 {
+        let mut damaged = whole.clone();
+        for _ in 0..=dice.below(3) {
+            damaged[dice.below(whole.len() as u64) as usize] = dice.draw() as u8;
+        }
+        damaged.truncate(dice.below(4 * whole.len() as u64) as usize);
+        if let Some(answer) = reply(&site, &damaged, Transport::Udp, 1) {
+            assert!(Message::from_vec(&answer).is_ok(), "{damaged:?}");
+        }
+    }
+}
+
+#[test]
+fn a_leader_has_the_address_that_it_announces() {
+    let answer = |value: &str, kind| {
+        let request = Request::decode(
+            &query("db.leader.dui.", kind, None).to_vec().unwrap(),
+            Transport::Udp,
+        )
+        .unwrap();
+        let finding = Finding::Endpoints(vec![Endpoint::announced(value.as_bytes())?]);
+        Some(texts(
+            &Message::from_vec(&request.answer(finding, 1).unwrap())
+                .unwrap()
+                .answers,
+        ))
+    };
+    assert_eq!(answer("10.0.0.5", RecordType::A).unwrap(), "10.0.0.5");
+    assert_eq!(
+        answer("10.0.0.5:5432", RecordType::SRV).unwrap(),
+        "1 1 5432 0a000005.addr.dui."
+    );
+    assert_eq!(
+        answer("postgres://u@db1.example:5432/a", RecordType::A).unwrap(),
+        "db1.example."
+    );
+    assert_eq!(answer("host:4711", RecordType::A), None);
+}

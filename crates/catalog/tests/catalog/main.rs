@@ -1,0 +1,9 @@
+//! Tests of the catalog: alone, through DNS, and on simulated nodes.
+
+#![allow(clippy::unwrap_used)]
+
+mod dns;
+mod nodes;
+mod owner;
+mod simulated;
+mod site;
