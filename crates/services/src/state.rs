@@ -1,0 +1,169 @@
+//! State: the agent of a node, as its tasks and its handles share it.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::AtomicUsize;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use dui_catalog::{Agent, Forbidden, Refused, Targets};
+use dui_node::core::{Mono, NodeId, Now};
+use dui_node::{Handle, HandleError, own_addresses};
+use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
+
+use crate::job::Job;
+use crate::options::RunCommand;
+
+/// How long the list of this host's addresses is used. Reading it takes a dozen system calls.
+const ADDRESSES_LIFE: Duration = Duration::from_secs(2);
+
+/// Why a call has failed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The change is not allowed. Nothing has changed.
+    #[error(transparent)]
+    Refused(#[from] Refused),
+    /// A check has a target that is not allowed. Nothing has changed.
+    #[error(transparent)]
+    Forbidden(#[from] Forbidden),
+    /// The change is made, but it is not durable, or other nodes do not know it.
+    #[error("the change is made, but not stored yet, and the node keeps trying: {0}")]
+    NotStored(String),
+    /// The registrations in the data directory cannot be read.
+    #[error("cannot read the registered services: {0}")]
+    Unreadable(String),
+    /// The node does not have the instances of its peers yet.
+    #[error(
+        "the node is starting, and does not know all instances yet: ask again, or ask another node"
+    )]
+    Starting,
+    /// The node has left, or has stopped.
+    #[error("the node is leaving or has stopped: ask another node")]
+    Stopped,
+}
+
+impl From<HandleError> for Error {
+    fn from(_: HandleError) -> Self {
+        Self::Stopped
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Stage {
+    Starting,
+    Ready,
+    Stopped,
+}
+
+#[derive(Debug)]
+pub(crate) struct State {
+    pub(crate) node: Handle,
+    pub(crate) me: NodeId,
+    agent: Mutex<Agent>,
+    pub(crate) run_command: Option<RunCommand>,
+    targets: Targets,
+    addresses: Mutex<(Mono, BTreeSet<IpAddr>)>,
+    began: Instant,
+    pub(crate) stage: watch::Sender<Stage>,
+    /// The version of the catalog.
+    pub(crate) version: watch::Sender<u64>,
+    /// Tells the follower that timers or checks may have changed.
+    pub(crate) changed: Notify,
+    pub(crate) publishing: Job,
+    pub(crate) saving: Job,
+    /// How many writes the last round of `publishing` could not make.
+    pub(crate) unpublished: AtomicUsize,
+}
+
+impl State {
+    pub(crate) fn new(
+        node: Handle,
+        me: NodeId,
+        targets: Targets,
+        run_command: Option<RunCommand>,
+    ) -> Self {
+        Self {
+            node,
+            me,
+            agent: Mutex::new(Agent::new(me)),
+            run_command,
+            targets,
+            addresses: Mutex::default(),
+            began: Instant::now(),
+            stage: watch::Sender::new(Stage::Starting),
+            version: watch::Sender::new(0),
+            changed: Notify::new(),
+            publishing: Job::default(),
+            saving: Job::default(),
+            unpublished: AtomicUsize::new(0),
+        }
+    }
+
+    pub(crate) fn now(&self) -> Now {
+        let wall = SystemTime::now().duration_since(UNIX_EPOCH);
+        Now {
+            mono: self.began.elapsed(),
+            wall_ms: wall.map_or(0, |since| since.as_millis() as u64),
+        }
+    }
+
+    pub(crate) fn instant_of(&self, at: Mono) -> Instant {
+        self.began + at
+    }
+
+    /// No lock is held during I/O. Use [`Self::input`] for all that can cause work.
+    pub(crate) fn agent(&self) -> MutexGuard<'_, Agent> {
+        self.agent.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Changes the agent, and wakes the tasks and readers that this concerns.
+    pub(crate) fn input<T>(&self, change: impl FnOnce(&mut Agent, Now) -> T) -> T {
+        let mut agent = self.agent();
+        let (edition, deadline) = (agent.owner.edition(), agent.deadline());
+        let result = change(&mut agent, self.now());
+        if agent.has_writes() {
+            self.publishing.ask();
+        }
+        if agent.owner.edition() != edition {
+            self.saving.ask();
+        }
+        if agent.owner.has_redefined() || agent.deadline() < deadline {
+            self.changed.notify_one();
+        }
+        let version = agent.catalog().version();
+        self.version
+            .send_if_modified(|known| std::mem::replace(known, version) != version);
+        result
+    }
+
+    /// Resolves when the node has left or stopped.
+    pub(crate) async fn stopped(&self) {
+        let mut stage = self.stage.subscribe();
+        _ = stage.wait_for(|stage| *stage == Stage::Stopped).await;
+    }
+
+    /// The address of an instance that names none.
+    pub(crate) fn address(&self) -> Option<IpAddr> {
+        Some(self.agent().catalog().node(self.me)?.address.ip())
+    }
+
+    /// Decides whether a client's check may reach this address.
+    pub(crate) fn allow(&self, to: SocketAddr) -> Result<(), Forbidden> {
+        self.targets
+            .allow(to, |ip| self.address() == Some(ip) || self.has_address(ip))
+    }
+
+    fn has_address(&self, ip: IpAddr) -> bool {
+        let mut known = self
+            .addresses
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let now = self.began.elapsed();
+        if now >= known.0 {
+            *known = (now + ADDRESSES_LIFE, own_addresses());
+        }
+        known.1.contains(&ip)
+    }
+}
