@@ -6,9 +6,11 @@ use std::num::NonZeroU32;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, SystemTime};
 
+use dui_client::Code;
 use dui_etcd::{ClientPort, Etcd, Handled, Login};
 use dui_node::service::{Doorkeeper, Granted, Identity, Service};
 use dui_node::{Budget, Consumer, Full, Handle, HandleError, LeaveOutcome, Shares};
+use dui_services::Services;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep_until};
 
@@ -16,6 +18,7 @@ use crate::access::auth::{Failures, Policy, Principal, Tokens};
 use crate::access::rates::Rates;
 use crate::access::users::Users;
 use crate::backups::Backups;
+use crate::exchange::refusal::Refusal;
 use crate::queries::Taken;
 use crate::requests::Requests;
 use crate::server::tls::Tls;
@@ -94,6 +97,7 @@ struct Shared {
     taken: Arc<Taken>,
     /// The API of etcd. It is created when the first request for it arrives.
     etcd: OnceLock<Etcd>,
+    services: OnceLock<Services>,
     /// Limits the number of open requests to etcd's JSON gateway. `None` if there is no limit.
     gateway: Option<Arc<Semaphore>>,
 }
@@ -130,6 +134,7 @@ impl App {
             backups: watch::Sender::default(),
             taken: Arc::default(),
             etcd: OnceLock::new(),
+            services: OnceLock::new(),
             gateway: settings.max_concurrent_streams.map(|most| {
                 let most = most.get() as usize;
                 Arc::new(Semaphore::new(most.min(Semaphore::MAX_PERMITS)))
@@ -177,6 +182,18 @@ impl App {
     /// of its certificate. Only the first call has an effect.
     pub fn advertise_client_url(&self, url: String) {
         self.etcd().advertise(url);
+    }
+
+    /// Serves this catalog under `/v1/services` and Consul's routes. Only the first call has an
+    /// effect.
+    pub fn use_services(&self, services: Services) {
+        let _ = self.0.services.set(services);
+    }
+
+    pub(crate) fn services(&self) -> Result<&Services, Refusal> {
+        let detail = "the program that embeds this node serves no catalog: ask another node";
+        let services = self.0.services.get();
+        services.ok_or_else(|| Refusal::new(Code::NotReady, detail))
     }
 
     /// Tells the metrics when the newest scheduled backup was made, and how many have failed.

@@ -29,9 +29,11 @@ use crate::exchange::answer::Json;
 use crate::exchange::flat::flatten;
 use crate::exchange::openapi::{Always, allow_empty_body, frame, health_port};
 use crate::exchange::refusal::{Refusal, short};
+use crate::services::list;
+use crate::services::own::{self, REGISTRATION_BYTES_MAX};
 use crate::shared::VALUE_BYTES_MAX;
 use crate::shared::batch::BATCH_BYTES_MAX;
-use crate::{consistent, etcd, queries, shared, watch};
+use crate::{consistent, consul, etcd, queries, shared, watch};
 
 /// One operation of the OpenAPI document, and the role that it requires.
 struct Described {
@@ -138,6 +140,16 @@ routes! {
         post "/v1/elections/{name}/proclaim" Write elections::proclaim;
         post "/v1/elections/{name}/resign" Write elections::resign;
         post "/v1/batch" Write shared::batch::batch [|_| BATCH_BYTES_MAX];
+
+        get "/v1/services" Read list::all;
+        get "/v1/services/{name}" Read list::named;
+        get "/v1/services:prometheus" Read list::prometheus;
+        post "/v1/services" Write own::register [|_| REGISTRATION_BYTES_MAX];
+        post "/v1/services:hold" Write own::hold [|_| REGISTRATION_BYTES_MAX];
+        delete "/v1/instances/{id}" Write own::deregister;
+        put "/v1/instances/{id}/maintenance" Write own::begin_maintenance;
+        delete "/v1/instances/{id}/maintenance" Write own::end_maintenance;
+        post "/v1/instances/{id}/heartbeat" Write own::heartbeat;
 
         get "/v1/events" Read events::all;
         get "/v1/events/{name}" Read events::named;
@@ -251,10 +263,13 @@ fn document() -> utoipa::openapi::OpenApi {
 }
 
 /// Handles all paths that are not in the route table. Some of these paths belong to
-/// etcd's API, which has its own table.
+/// the APIs of etcd and of Consul, which have their own tables.
 async fn other_path(State(app): State<App>, request: Request) -> Result<Response, Refusal> {
     match Call::of(&request) {
         Some(call) => etcd::handle(&app, call, request).await,
+        None if consul::has(request.uri().path()) => {
+            Ok(Box::pin(consul::handle(app, request)).await)
+        }
         None => Err(unknown_path(request.uri().clone()).await),
     }
 }
@@ -323,6 +338,10 @@ mod tests {
         ("get", "/v1/events/{name}", Some("read")),
         ("post", "/v1/events/{name}", Some("write")),
         ("get", "/v1/health", Some("read")),
+        ("delete", "/v1/instances/{id}", Some("write")),
+        ("post", "/v1/instances/{id}/heartbeat", Some("write")),
+        ("delete", "/v1/instances/{id}/maintenance", Some("write")),
+        ("put", "/v1/instances/{id}/maintenance", Some("write")),
         ("get", "/v1/keys", Some("read")),
         ("get", "/v1/leader", Some("read")),
         ("post", "/v1/leader", Some("admin")),
@@ -348,6 +367,11 @@ mod tests {
         ("put", "/v1/restore", Some("admin")),
         ("get", "/v1/rights", Some("read")),
         ("get", "/v1/self", Some("read")),
+        ("get", "/v1/services", Some("read")),
+        ("post", "/v1/services", Some("write")),
+        ("get", "/v1/services/{name}", Some("read")),
+        ("post", "/v1/services:hold", Some("write")),
+        ("get", "/v1/services:prometheus", Some("read")),
         ("delete", "/v1/shared", Some("write")),
         ("get", "/v1/shared", Some("read")),
         ("put", "/v1/shared", Some("write")),

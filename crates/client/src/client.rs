@@ -63,7 +63,7 @@ const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
 pub struct Client {
     http: Http,
     reach: Reach,
-    nodes: Arc<Nodes>,
+    pub(crate) nodes: Arc<Nodes>,
     pub(crate) timeout: Duration,
     pub(crate) request_ids: Arc<RequestIds>,
     /// `Bearer TOKEN`, if there is a token. The value is marked as sensitive, so

@@ -31,6 +31,7 @@ mod error;
 mod follow;
 mod gateway;
 mod health;
+mod instance;
 mod keeper;
 mod keys;
 mod lane;
@@ -47,6 +48,7 @@ mod recover;
 mod request_id;
 mod retry;
 mod rights;
+mod services;
 mod shared;
 mod sse;
 mod status;
@@ -79,6 +81,7 @@ pub use error::Error;
 pub use follow::Follow;
 pub use gateway::Messages;
 pub use health::{Health, HealthCondition, HealthReport, StoreUse};
+pub use instance::{Instance, InstanceCheck, InstanceList, Registration, ServiceCheck};
 pub use keys::{
     AllKeys, KeyList, KeyUse, ManagersKeyList, ManagersKeyUse, MemberKeys, MemberManagersKeys,
 };
@@ -100,6 +103,7 @@ pub use recover::{
     Abandoned, BackupPieces, GivenUp, Recovered, RecoveredCluster, SharedChoice, UnknownChoice,
 };
 pub use rights::{KeyRange, Rights};
+pub use services::{HeldInstance, ServiceQuery};
 pub use shared::{Ack, Entries, WriteOptions};
 pub use status::{DiskUse, MemberCounts, NodeStatus, SharedUse};
 #[doc(hidden)]

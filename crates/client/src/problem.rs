@@ -164,6 +164,11 @@ codes! {
     NotStored = "not_stored", 507, "The write could not be stored";
     // New codes go to the end: programs can cast a code to its position.
     ServesNoApi = "serves_no_api", 409, "The manager serves no API";
+    BadService = "bad_service", 400, "The instance or its check is not valid";
+    UnknownInstance = "unknown_instance", 404, "This node has no such instance";
+    InstanceTaken = "instance_taken", 409, "The instance belongs to a process or to the settings";
+    TooManyInstances = "too_many_instances", 507, "The node has too many instances or checks";
+    InstanceNotStored = "instance_not_stored", 507, "The change is made, but not stored yet";
 }
 
 #[cfg(test)]

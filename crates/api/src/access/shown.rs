@@ -23,7 +23,14 @@ impl<'a> Shown<'a> {
     pub(super) fn of(call: Option<&Call>, request: &'a Request) -> Self {
         let (headers, connection) = (request.headers(), request.extensions().get::<Connection>());
         Self {
-            token: bearer(headers).or_else(|| etcd::token(headers).filter(|_| call.is_some())),
+            token: bearer(headers).or_else(|| match call {
+                Some(_) => etcd::token(headers),
+                None => headers
+                    .get("x-consul-token")?
+                    .to_str()
+                    .ok()
+                    .filter(|it| !it.is_empty()),
+            }),
             certificate: connection.and_then(|connection| connection.certificate.as_deref()),
         }
     }

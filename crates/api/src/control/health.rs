@@ -163,6 +163,11 @@ pub(crate) async fn scrape(State(app): State<App>) -> Result<impl IntoResponse, 
         process: metrics::Process::read(),
         etcd: metrics::EtcdFacts::of(handle, app.handled()).await,
         backups: app.backups(),
+        instances: app
+            .services()
+            .ok()
+            .and_then(metrics::Instances::of)
+            .unwrap_or_default(),
     };
     let text = metrics::text(&scraped);
     Ok(([(CONTENT_TYPE, metrics::CONTENT_TYPE)], text))

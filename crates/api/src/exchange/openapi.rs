@@ -31,6 +31,7 @@ use crate::exchange::refusal::PROBLEM_JSON;
         (name = "leader", description = "The decisions of the managers: the leader, the voters, and numbered member lists (views)"),
         (name = "shared", description = "Entries that every node stores. Any node accepts writes, and the latest write wins"),
         (name = "consistent", description = "Entries that a majority of the managers agrees on, with transactions, leases, locks and elections"),
+        (name = "services", description = "The instances of services on all nodes, and the registration of those on this node"),
         (name = "events", description = "Small messages that are sent to every node"),
         (name = "queries", description = "Requests that are sent to many members at the same time, and the members' answers"),
         (name = "watch", description = "A live stream of changes and events"),

@@ -5,6 +5,7 @@
 
 mod deprecated;
 mod etcd;
+mod instances;
 mod page;
 mod process;
 
@@ -16,6 +17,7 @@ use dui_node::{Budget, GroupInfo, LeaderState, LeaderStatus};
 
 use crate::backups::Backups;
 pub(crate) use etcd::EtcdFacts;
+pub(crate) use instances::Instances;
 pub(crate) use page::CONTENT_TYPE;
 use page::Page;
 pub(crate) use process::Process;
@@ -59,6 +61,7 @@ pub(crate) struct Scraped {
     pub(crate) etcd: EtcdFacts,
     /// `None` unless this node makes scheduled backups.
     pub(crate) backups: Option<Backups>,
+    pub(crate) instances: Instances,
 }
 
 /// Renders all metrics in Prometheus' text format.
@@ -81,6 +84,7 @@ pub(crate) fn text(scraped: &Scraped) -> String {
     let may = "Memory limit for requests and answers in progress.";
     page.one("dui_request_bytes_max", "gauge", may, budget.bytes_max());
     page.shared(&scraped.shared);
+    page.instances(&scraped.instances);
     let help = "Calls from this node to managers.";
     page.one("dui_calls_total", "counter", help, scraped.calls);
     let help = "Linearizable reads that this node has answered as a follower.";

@@ -34,6 +34,10 @@ pub(super) async fn check(app: &App, client: &Principal, key: &EntryKey) -> Resu
         let detail = "only the node itself writes the fingerprints of its cluster keys: to correct them, use a token with the role admin";
         return Err(Refusal::new(Code::NotOwner, detail));
     }
+    if key.as_str().starts_with(dui_services::catalog::PREFIX) {
+        let detail = "only the node itself writes the entries of its instances: use /v1/services";
+        return Err(Refusal::new(Code::NotOwner, detail));
+    }
     let id = ask(app.handle().this()).await?.member.id.to_string();
     if owner(key.as_str()) == Some(id.as_str()) {
         return Ok(());

@@ -20,6 +20,7 @@ mod querying;
 mod recovering;
 mod refusals;
 mod rights;
+mod services;
 mod shared;
 mod story;
 mod strangers;

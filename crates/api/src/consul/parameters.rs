@@ -1,0 +1,111 @@
+//! Parameters: the query of a request to Consul's routes, and the errors of these routes.
+
+use std::time::Duration;
+
+use axum::http::{StatusCode, Uri};
+use axum::response::{IntoResponse, Response};
+use dui_services::catalog::parse_duration;
+
+use super::json::DATACENTER;
+use crate::exchange::extract::decode;
+use crate::exchange::refusal::Refusal;
+
+/// Traefik names no time.
+const WAIT: Duration = Duration::from_secs(300);
+
+/// An error, as plain text.
+pub(super) struct Failure(pub(super) StatusCode, pub(super) String);
+
+impl Failure {
+    pub(super) fn bad(text: impl Into<String>) -> Self {
+        Self(StatusCode::BAD_REQUEST, text.into())
+    }
+}
+
+impl<T: Into<Refusal>> From<T> for Failure {
+    fn from(refusal: T) -> Self {
+        let refusal = refusal.into();
+        Self(refusal.status(), refusal.into_problem().detail)
+    }
+}
+
+impl IntoResponse for Failure {
+    fn into_response(self) -> Response {
+        (self.0, self.1).into_response()
+    }
+}
+
+pub(super) struct Parameters(Vec<(String, String)>);
+
+impl Parameters {
+    pub(super) fn of(uri: &Uri) -> Result<Self, Failure> {
+        let pairs = uri.query().unwrap_or_default().split('&').map(|pair| {
+            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+            Ok((text(name, true)?, text(value, true)?))
+        });
+        let all = Self(pairs.collect::<Result<_, Failure>>()?);
+        if let Some(name) = ["filter", "node-meta"]
+            .into_iter()
+            .find(|it| all.given(it).is_some())
+        {
+            return Err(Failure::bad(format!(
+                "dui does not support '{name}': select instances by tag"
+            )));
+        }
+        if all.given("dc").is_some_and(|it| it != DATACENTER) {
+            let text = format!("No path to datacenter: dui has only {DATACENTER}");
+            return Err(Failure(StatusCode::INTERNAL_SERVER_ERROR, text));
+        }
+        Ok(all)
+    }
+
+    pub(super) fn all(&self, name: &str) -> impl Iterator<Item = &str> {
+        self.0
+            .iter()
+            .filter(move |it| it.0 == name)
+            .map(|it| it.1.as_str())
+    }
+
+    /// The value of a parameter, unless it is empty.
+    pub(super) fn given(&self, name: &str) -> Option<&str> {
+        self.all(name).find(|value| !value.is_empty())
+    }
+
+    /// A switch, in any of Go's spellings. It is on if it has no value.
+    pub(super) fn switch(&self, name: &str) -> Result<Option<bool>, Failure> {
+        match self
+            .all(name)
+            .next()
+            .map(str::to_ascii_lowercase)
+            .as_deref()
+        {
+            None => Ok(None),
+            Some("" | "1" | "t" | "true") => Ok(Some(true)),
+            Some("0" | "f" | "false") => Ok(Some(false)),
+            Some(_) => Err(Failure::bad(format!(
+                "Invalid value for ?{name}: use true or false"
+            ))),
+        }
+    }
+
+    /// The index and the time of a blocking query.
+    pub(super) fn after(&self) -> Result<Option<(u64, Duration)>, Failure> {
+        let wait = self.given("wait").map_or(Some(WAIT), parse_duration);
+        let wait =
+            wait.ok_or_else(|| Failure::bad("Invalid wait time: use a duration such as 30s"))?;
+        let wait = if wait.is_zero() { WAIT } else { wait };
+        let index = self.given("index").map(str::parse).transpose();
+        let index = index.map_err(|_| Failure::bad("Invalid index: use that of X-Consul-Index"))?;
+        Ok(index.map(|index| (index, wait)))
+    }
+}
+
+/// Decodes a path.
+pub(super) fn decoded(path: &str) -> Result<String, Failure> {
+    text(path, false)
+}
+
+fn text(encoded: &str, plus_is_space: bool) -> Result<String, Failure> {
+    let text = decode(encoded, plus_is_space).and_then(|it| String::from_utf8(it.into()).ok());
+    text.ok_or_else(|| Failure::bad("the URL must be percent-encoded UTF-8"))
+}

@@ -1,0 +1,164 @@
+//! List: the instances of the catalog, for our clients and for Prometheus.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use axum::http::header::CONTENT_TYPE;
+use axum::response::{IntoResponse, Response};
+use dui_client::{Code, Instance, InstanceCheck, InstanceList, Problem, parse_duration};
+use dui_services::catalog::Listed;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use super::reader::{Question, Reader, WAIT_MAX, array};
+use crate::exchange::extract::{Query, Segment, switch};
+use crate::exchange::openapi::Always;
+use crate::exchange::refusal::Refusal;
+
+const WAIT: Duration = Duration::from_secs(60);
+
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct ListQuery {
+    /// Only the instances with this tag.
+    tag: Option<String>,
+    /// Only the instances that should get requests.
+    #[param(value_type = Option<bool>)]
+    healthy: Option<String>,
+    /// The `index` of an earlier answer, from any node. The node answers when its own differs.
+    index: Option<u64>,
+    /// The longest wait for that: 1m by default, and at most 10m.
+    wait: Option<String>,
+}
+
+/// The instances of all services that the client may see.
+#[utoipa::path(
+    get, path = "/v1/services", operation_id = "listServices", tag = "services", params(ListQuery),
+    responses(
+        (status = 200, body = InstanceList, description = "The instances, sorted by service"),
+        (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`"),
+        Always,
+    )
+)]
+pub(crate) async fn all(
+    reader: Reader,
+    Query(query): Query<ListQuery>,
+) -> Result<Response, Refusal> {
+    list(&reader, None, query).await
+}
+
+/// The instances of one service.
+#[utoipa::path(
+    get, path = "/v1/services/{name}", operation_id = "getService", tag = "services",
+    params(("name" = String, Path, description = "The name of the service, in any case"), ListQuery),
+    responses(
+        (status = 200, body = InstanceList, description = "The instances. The list is empty for an unknown name"),
+        (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`"),
+        Always,
+    )
+)]
+pub(crate) async fn named(
+    reader: Reader,
+    Segment(name): Segment,
+    Query(query): Query<ListQuery>,
+) -> Result<Response, Refusal> {
+    list(&reader, Some(&name), query).await
+}
+
+async fn list(reader: &Reader, name: Option<&str>, query: ListQuery) -> Result<Response, Refusal> {
+    let only_healthy = switch("healthy", query.healthy.as_deref())?;
+    let wait = query.wait.as_deref().map_or(Some(WAIT), parse_duration);
+    let wait = wait.filter(|wait| *wait <= WAIT_MAX).ok_or_else(|| {
+        Refusal::new(
+            Code::BadParameter,
+            "wait: expected a duration such as 30s, at most 10m",
+        )
+    })?;
+    let after = query.index.map(|index| (index, wait));
+    let select = |catalog: &_| {
+        let mut all = reader.instances(catalog, name, |it| {
+            query.tag.as_ref().is_none_or(|tag| it.has_tag(tag))
+        });
+        all.retain(|it| !only_healthy || it.is_healthy());
+        all
+    };
+    let render = |all: &[Listed]| array(all.iter().map(instance));
+    let (instances, index) = reader
+        .answer(Question { name, after }, select, render)
+        .await?;
+    Ok(json(format!(
+        r#"{{"instances":{instances},"index":{index}}}"#
+    )))
+}
+
+/// One instance, as Prometheus' HTTP discovery reads it.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct PrometheusTarget {
+    /// Its `HOST:PORT`.
+    targets: Vec<String>,
+    /// `__meta_dui_` with `service`, `id`, `node`, `status`, `tags` and `meta_KEY`.
+    labels: BTreeMap<String, String>,
+}
+
+/// All instances with a port as targets for Prometheus' `http_sd_configs`.
+#[utoipa::path(
+    get, path = "/v1/services:prometheus", operation_id = "listPrometheusTargets", tag = "services",
+    responses((status = 200, body = Vec<PrometheusTarget>, description = "The targets, healthy or not"), Always)
+)]
+pub(crate) async fn prometheus(reader: Reader) -> Result<Response, Refusal> {
+    let question = Question {
+        name: None,
+        after: None,
+    };
+    let select = |catalog: &_| reader.instances(catalog, None, |it| it.port != 0);
+    let render = |all: &[Listed]| array(all.iter().map(target));
+    Ok(json(reader.answer(question, select, render).await?.0))
+}
+
+fn target(listed: &Listed) -> PrometheusTarget {
+    let (it, host) = (&listed.instance, listed.address());
+    let own = [
+        ("service", it.name.clone()),
+        ("id", it.id.clone()),
+        ("node", listed.node.label.clone()),
+        ("status", listed.status().as_str().into()),
+        // With commas at both ends, one pattern finds a tag at any place.
+        ("tags", format!(",{},", it.tags.join(","))),
+    ];
+    let own = own.map(|(name, value)| (format!("__meta_dui_{name}"), value));
+    let meta = it.meta.iter().map(|(key, value)| {
+        let key = key.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+        (format!("__meta_dui_meta_{key}"), value.clone())
+    });
+    PrometheusTarget {
+        targets: vec![match host.contains(':') {
+            true => format!("[{host}]:{}", it.port),
+            false => format!("{host}:{}", it.port),
+        }],
+        labels: own.into_iter().chain(meta).collect(),
+    }
+}
+
+pub(crate) fn json(text: String) -> Response {
+    ([(CONTENT_TYPE, "application/json")], text).into_response()
+}
+
+pub(super) fn instance(listed: &Listed) -> Instance {
+    let it = &listed.instance;
+    let checks = it.checks.iter().map(|result| {
+        let mut check = InstanceCheck::default();
+        (check.id, check.kind) = (result.id.clone(), result.kind.clone());
+        (check.status, check.reason) = (result.status().as_str().into(), result.reason.clone());
+        check
+    });
+    let mut json = Instance::default();
+    (json.name, json.id) = (it.name.clone(), it.id.clone());
+    (json.node, json.node_id) = (listed.node.label.clone(), listed.node.id.to_string());
+    (json.address, json.port, json.weight) = (listed.address(), it.port as u16, listed.weight());
+    (json.tags, json.meta) = (it.tags.clone(), it.meta.clone());
+    (json.status, json.why) = (listed.status().as_str().into(), listed.why());
+    json.maintenance = it.maintenance.clone().or(it.node_maintenance.clone());
+    json.checks = checks.collect();
+    json
+}
