@@ -61,13 +61,15 @@ TYPED = [
     "delete config/limit", "delete --prefix jobs/", "put jobs/9 ann --consistent", "get jobs/9 --consistent",
     "list --consistent", "txn take.txt", "delete jobs/9 --consistent", "locks", "locks nightly", "elections",
     "lock weekly --wait 0s -- echo done", "elect backup --wait 0s --value ann -- echo done", "lease grant 1h",
-    "lease list",
+    "lease list", "service register web --port 8080 --tag v1 --ttl 1h", "service heartbeat web-8080",
+    "service maintenance web-8080 --reason upgrade", "services", "service deregister web-8080",
     "backup managers.backup", "keys generate",
     "token generate --role read --name grafana", "context add lab --addr 127.0.0.1:7777", "context use lab",
     "context list", "context remove lab", "leader move bo", "managers demote cy", "managers promote cy",
 ]
 # What must be there before such a command, each time.
 BEFORE = {
+    "service deregister web-8080": "service register web --port 8080",
     "delete config/limit": "put config/limit ten",
     "delete --prefix jobs/": "import entries.jsonl",
     "delete jobs/9 --consistent": "put jobs/9 ann --consistent",
@@ -87,6 +89,8 @@ WRONG = [
     "lock weekly --ttl 1", "lock weekly --timeout 1s", "lock weekly -- ./missing", "elect --slots 2 database",
     "elect database --wait 0s --value bo", "put jobs/9 ann --consistent --guarded", "migrate",
     "migrate etcd 127.0.0.1:1", "migrate etcd 127.0.0.1:7777", "compact 0",
+    "service register web.example", "service register web --http health", "service register web --interval 1s",
+    "service deregister missing", "service run web -- true", "service run web --port 8080 -- ./missing",
     "list --limit x", "import broken.jsonl", "import missing.jsonl", "event ''", "query dui/status",
     "query load --tag rack=z9", "query load --tag rack", "keys generate --out entries.jsonl",
     "token generate --role boss --name x", "token generate --role read --name a:b", "tls self-signed --name 'no host'",

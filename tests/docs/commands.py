@@ -51,10 +51,11 @@ SUMMARY = REPO / "docs/SUMMARY.md"
 PAGES = [REPO / "README.md", *sorted(path for path in (REPO / "docs").rglob("*.md") if path != SUMMARY)]
 FENCE = re.compile(r"\s*```([^\s`]*) ?(.*)")
 # Commands that run until they are stopped.
-LASTS = re.compile(r"dui (run|up|watch|migrate|lease keep-alive)\b(?!.*--print-config)|dui .*--watch\b"
+LASTS = re.compile(r"dui (run|up|watch|migrate|lease keep-alive|service run)\b(?!.*--print-config)|dui .*--watch\b"
                    r"|curl .*-N\b|go run|python3 |etcd ")
 # The line that such a command prints when it has started.
-STARTED = {"run": "… ready …", "migrate": "follows …", "lease keep-alive": "694d81417acd4754 10s"}
+STARTED = {"run": "… ready …", "migrate": "follows …", "lease keep-alive": "694d81417acd4754 10s",
+           "service run": "… is registered at …"}
 # These watches print nothing until something changes. So the test makes a change.
 CHANGES = {"--event deploy --exec": "dui event deploy",
            "/v1/watch?consistent=config/": "dui put config/limit 70 --consistent"}

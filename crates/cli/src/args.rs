@@ -16,6 +16,7 @@ mod members;
 mod migrate;
 mod query;
 mod rights;
+mod service;
 mod times;
 mod values;
 mod watch;
@@ -49,6 +50,9 @@ pub(crate) use members::{Format, MembersArgs};
 pub(crate) use migrate::{EtcdArgs, MigrateArgs, MigrateCommand};
 pub(crate) use query::QueryArgs;
 pub(crate) use rights::RightsArgs;
+pub(crate) use service::{
+    InstanceArgs, RunArgs as ServiceRunArgs, ServiceArgs, ServiceCommand, ServicesArgs,
+};
 pub(crate) use times::Times;
 use values::{number, one_of};
 pub(crate) use watch::WatchArgs;
@@ -192,6 +196,10 @@ pub(crate) enum Command {
     Locks(LocksArgs),
     /// Lists the elections, with their leaders and candidates.
     Elections(LocksArgs),
+    /// Registers instances of services at a node, and runs them.
+    Service(ServiceArgs),
+    /// Lists the instances of services, and why one is not healthy.
+    Services(ServicesArgs),
     /// Moves data from another system to dui, or back.
     Migrate(MigrateArgs),
     /// Deletes old revisions of consistent entries.
@@ -615,6 +623,9 @@ pub(crate) enum TokenCommand {
         /// Limits the token to the keys that begin with this text. Repeat it for more prefixes.
         #[arg(long)]
         prefix: Vec<String>,
+        /// Limits the token to this service. Repeat it for more, or combine it with --prefix.
+        #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+        service: Vec<String>,
         /// Writes the token to a new file, which only its owner can read. The command then prints
         /// only the line for the token files of the nodes.
         #[arg(long, value_name = "FILE")]

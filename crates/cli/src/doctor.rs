@@ -87,7 +87,7 @@ async fn examined(loaded: Result<Loaded, Vec<String>>) -> Diagnosis {
                 ("client", plan::port(&settings.client_port)),
                 ("health", plan::port(&settings.health_port)),
             ];
-            tcp.extend(plan::etcd_port(settings).map(|port| ("etcd", port)));
+            tcp.extend(plan::further_ports(settings));
             dui_api::diagnosis(&dui_node::examine_here(options, &tcp).await)
         }
         Err(problem) => unusable(vec![problem]),

@@ -60,6 +60,17 @@ pub(crate) enum End {
     Cancelled,
 }
 
+impl End {
+    /// The exit code that a shell would report.
+    pub(crate) fn code(self) -> u8 {
+        match self {
+            Self::Code(code) => code as u8,
+            Self::Signal(signal) => 128 + signal as u8,
+            Self::Late(_) | Self::Cancelled => 128 + Signal::SIGTERM as u8,
+        }
+    }
+}
+
 impl fmt::Display for End {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -127,7 +138,7 @@ impl Job {
             () = cancelled => End::Cancelled,
         };
         if matches!(end, End::Late(_) | End::Cancelled) {
-            group.end(&mut child).await;
+            group.end(&mut child, GRACE).await;
         }
         if let Some(stderr) = stderr {
             // A background process may keep the pipe open. So do not wait for EOF. One
@@ -184,14 +195,14 @@ fn keep_last(last: &mut Vec<u8>, part: &[u8]) {
 }
 
 /// The processes of a running command. They are killed when this value is dropped.
-struct Group {
+pub(crate) struct Group {
     leader: Option<Pid>,
 }
 
 impl Group {
     /// Returns the process group of a command. The command must be the leader of a new process
     /// group.
-    fn of(child: &Child) -> Self {
+    pub(crate) fn of(child: &Child) -> Self {
         let leader = child.id().and_then(|id| i32::try_from(id).ok());
         let leader = leader.map(Pid::from_raw);
         Self { leader }
@@ -202,9 +213,10 @@ impl Group {
         self.leader = None;
     }
 
-    async fn end(&mut self, child: &mut Child) {
+    /// Sends SIGTERM, and SIGKILL when the command has ended or `grace` has passed.
+    pub(crate) async fn end(&mut self, child: &mut Child, grace: Duration) {
         self.signal(Signal::SIGTERM);
-        let _ = timeout(GRACE, child.wait()).await;
+        let _ = timeout(grace, child.wait()).await;
         self.signal(Signal::SIGKILL);
         let _ = child.wait().await;
         self.release();

@@ -1,4 +1,4 @@
-//! Listeners: opens the client port, the health port and the etcd port. When the node's address
+//! Listeners: opens the client port, the health port and further ports. When the node's address
 //! changes, the ports are reopened at the new address.
 //!
 //! If a port is bound to an address other than loopback, it is also opened on 127.0.0.1. So
@@ -20,7 +20,7 @@ const RETRY_MAX: Duration = Duration::from_secs(5);
 
 /// The listeners of one port.
 pub(crate) struct Listeners {
-    what: &'static str,
+    pub(crate) what: &'static str,
     pub(crate) address: SocketAddr,
     pub(crate) first: TcpListener,
     /// A second listener, on the loopback address. `None` if the first listener is
@@ -100,23 +100,23 @@ pub(crate) async fn follow(
     mut bound: watch::Receiver<SocketAddr>,
     mut client: Mover,
     mut health: Mover,
-    mut etcd: Option<Mover>,
+    mut further: Vec<Mover>,
     moved: impl Fn(SocketAddr, SocketAddr),
 ) {
     while bound.changed().await.is_ok() {
-        let (mut wait, mut told) = (RETRY_FIRST, [false; 3]);
+        let (mut wait, mut told) = (RETRY_FIRST, vec![false; 2 + further.len()]);
         loop {
             let ip = (*bound.borrow_and_update()).into();
-            let all = [
-                client.go(ip, &mut told[0]).await,
-                health.go(ip, &mut told[1]).await,
-                match &mut etcd {
-                    Some(etcd) => etcd.go(ip, &mut told[2]).await,
-                    None => true,
-                },
-            ];
+            let mut have_all_moved = true;
+            for (mover, told) in [&mut client, &mut health]
+                .into_iter()
+                .chain(&mut further)
+                .zip(&mut told)
+            {
+                have_all_moved &= mover.go(ip, told).await;
+            }
             moved(client.at, health.at);
-            if all == [true; 3] {
+            if have_all_moved {
                 break;
             }
             // If the address changes again during this wait, try the newest address at once.
@@ -179,7 +179,7 @@ mod tests {
         let moved = move |c, h| {
             seen.send_replace((c, h));
         };
-        let etcd_mover = Some(etcd_mover);
+        let etcd_mover = vec![etcd_mover];
         let follower = follow(bound, client_mover, health_mover, etcd_mover, moved);
         let follower = tokio::spawn(follower);
         node.send_replace(SocketAddr::new(ip(2), 1));

@@ -43,6 +43,7 @@ mod run;
 mod save;
 mod screen;
 mod self_signed;
+mod service;
 mod settings;
 mod signals;
 mod sim;
@@ -136,6 +137,8 @@ async fn dispatch(command: Command) -> Result<u8, Failure> {
         Command::Elect(args) => return Box::pin(ask::elect(args)).await,
         Command::Locks(args) => ask::locks(args).await,
         Command::Elections(args) => ask::elections(args).await,
+        Command::Service(args) => return Box::pin(service::service(args.command)).await,
+        Command::Services(args) => while_read(args.watch, service::services(args)).await,
         Command::Migrate(args) => {
             let MigrateCommand::Etcd(args) = args.command;
             Box::pin(migrate::etcd(args)).await
@@ -203,10 +206,12 @@ fn generate_token(
     TokenCommand::Generate {
         role,
         name,
-        prefix,
+        mut prefix,
+        service,
         out,
     }: TokenCommand,
 ) -> Result<(), Failure> {
+    prefix.extend(service.iter().map(|name| dui_api::service_prefix(name)));
     let lines = token::generate(role, &name, prefix, out.as_deref())?;
     let screen = screen::Screen::stdout();
     screen.write(lines.as_bytes())?;

@@ -91,11 +91,16 @@ pub(crate) fn port(setting: &Sourced<PortNumber>) -> Port {
     }
 }
 
-/// The port on which this node serves the etcd API. `None` if the user has not set it.
-pub(crate) fn etcd_port(settings: &Settings) -> Option<Port> {
-    let PortNumber(number) = settings.etcd_port.value?;
-    let asked = true;
-    Some(Port { number, asked })
+/// The ports that work like the client port, if the user has set them, with their names.
+pub(crate) fn further_ports(settings: &Settings) -> impl Iterator<Item = (&'static str, Port)> {
+    let all = [
+        ("etcd", settings.etcd_port.value),
+        ("consul", settings.consul_port.value),
+    ];
+    all.into_iter().filter_map(|(what, port)| {
+        let (PortNumber(number), asked) = (port?, true);
+        Some((what, Port { number, asked }))
+    })
 }
 
 /// The discovery providers from `--discovery`, and one more provider for the addresses from
@@ -163,7 +168,7 @@ mod tests {
         let port = |text: &str| {
             let variable = |name: &str| (name == "DUI_ETCD_PORT").then(|| text.to_owned());
             let loaded = load(&Flags::default(), &variable, None).unwrap();
-            etcd_port(&loaded.settings)
+            further_ports(&loaded.settings).next().map(|(_, port)| port)
         };
         assert!(port("").is_none());
         let chosen = port("2379").unwrap();

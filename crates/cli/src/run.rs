@@ -22,10 +22,14 @@ use dui_node::{
     Descriptors, FILES_REMEDY, Handle, HostIp, LeaveOutcome, Location, Node, Options, Port,
     Provider,
 };
+use dui_services::catalog::Definition;
+use dui_services::{Dns, Services};
+use futures_util::future::join_all;
 use nix::sys::signal::Signal;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
+use tracing::field::display;
 
 use crate::allocator::give_memory_back;
 use crate::args::{Cli, RunArgs};
@@ -40,7 +44,7 @@ use crate::signals::{Children, Signals};
 use crate::tls_files::TlsFiles;
 use crate::token_file::TokenFile;
 use crate::version::version;
-use crate::{handler, keys, managers_key, owner, plan, rotation, stderr, supervisor};
+use crate::{handler, keys, managers_key, owner, plan, rotation, service, stderr, supervisor};
 
 /// The shutdown waits for the node to leave the cluster. It waits at most `--leave-timeout` plus
 /// this margin. With the default settings, the whole shutdown should take at most 10 s, because
@@ -65,10 +69,12 @@ pub(crate) async fn run(args: RunArgs) -> Result<u8, Failure> {
         // process can exit without leaving the cluster.
         () = signals.leave() => return Ok(0),
     };
-    let Some((node, settings, log)) = opened else {
+    let Some((mut node, settings, log)) = opened else {
         return Ok(0);
     };
-    let node = Running::start(node, &settings, &signals);
+    let services = node.start_services(&settings).await;
+    let services = services.map_err(|problem| refused(&settings, problem))?;
+    let node = Running::start(node, services.clone(), &settings, &signals);
     supervisor::ready(node.handle.clone());
     if let Some(path) = settings.key_file.value.clone() {
         tokio::spawn(rotation::follow::<Keyring>(
@@ -84,7 +90,7 @@ pub(crate) async fn run(args: RunArgs) -> Result<u8, Failure> {
             signals.clone(),
         ));
     }
-    tokio::spawn(reload(args, log, signals.clone()));
+    tokio::spawn(reload(args, log, services, signals.clone()));
     tokio::spawn(give_memory_back());
     let handler = settings.handler.value.clone().map(|command| {
         let answers = handler::answer_queries(node.handle.clone(), command, signals.clone());
@@ -142,7 +148,7 @@ async fn open(args: &Arc<RunArgs>) -> Result<Option<(Opened, Settings, Log)>, Fa
         tracing::warn!(target: "dui", event = "tilde_is_a_directory", reason);
     }
     tell_open(&settings, &keys);
-    match Opened::open(&settings, keys, managers_keys).await {
+    match Opened::open(&settings, loaded.instances, keys, managers_keys).await {
         Ok(opened) => {
             name_node(opened.node.member().name.as_str());
             Ok(Some((opened, settings, log)))
@@ -224,9 +230,13 @@ pub(crate) fn keyring(loaded: &Loaded) -> Result<(Keyring, Option<String>), Fail
 struct Opened {
     node: Node,
     clients: Listeners,
-    /// A second client port, which serves the etcd API.
-    etcd: Option<Listeners>,
+    /// More client ports, for the clients of etcd and of Consul.
+    further: Vec<Listeners>,
     probes: Listeners,
+    dns: Option<Dns>,
+    dns_address: Option<SocketAddr>,
+    /// The instances in the settings file.
+    instances: Vec<Definition>,
     /// The discovery providers, as text for people.
     discovery: String,
     /// The token file, and its tokens. The inner `Option` is `None` if the file is not valid.
@@ -240,6 +250,7 @@ impl Opened {
     /// contacts no other node until the function has returned.
     async fn open(
         settings: &Settings,
+        instances: Vec<Definition>,
         keys: Keyring,
         managers_keys: ManagersKeys,
     ) -> Result<Self, String> {
@@ -263,8 +274,9 @@ impl Opened {
         }
         let bind = location.bind();
         let clients = listen("client", bind, plan::port(&settings.client_port))?;
-        let etcd = plan::etcd_port(settings).map(|port| listen("etcd", bind, port));
-        let etcd = etcd.transpose()?;
+        let further = plan::further_ports(settings).map(|(what, port)| listen(what, bind, port));
+        let further = further.collect::<Result<_, _>>()?;
+        let dns = service::open_dns(settings).await?;
         let probes = listen("health", bind, plan::port(&settings.health_port))?;
         let (discovery, peer_port) = (describe(&options), options.peer_port);
         let node = Node::start_at_with(location, options, managers_keys).await;
@@ -273,12 +285,33 @@ impl Opened {
         Ok(Self {
             node,
             clients,
-            etcd,
+            further,
             probes,
+            dns_address: dns.as_ref().map(Dns::address),
+            dns,
+            instances,
             discovery,
             tokens,
             tls,
         })
+    }
+
+    /// Starts the catalog, and the DNS server if there is one.
+    async fn start_services(&mut self, settings: &Settings) -> Result<Services, String> {
+        let listeners = [&self.clients, &self.probes]
+            .into_iter()
+            .chain(&self.further);
+        let own = listeners
+            .map(|it| it.address)
+            .chain([self.node.peer_address()]);
+        let ports = own.chain(self.dns_address).map(|it| it.port()).collect();
+        let instances = std::mem::take(&mut self.instances);
+        let services = service::start(self.node.handle(), settings, instances, ports).await?;
+        if let Some(dns) = self.dns.take() {
+            let served = dns.serve(services.clone());
+            served.map_err(|error| format!("cannot start the DNS server: {error}"))?;
+        }
+        Ok(services)
     }
 }
 
@@ -317,15 +350,17 @@ struct Running {
 impl Running {
     /// Starts serving all ports immediately, without waiting for other nodes. A health check needs
     /// an answer even if the node has not found any other nodes yet.
-    fn start(opened: Opened, settings: &Settings, signals: &Signals) -> Self {
+    fn start(opened: Opened, services: Services, settings: &Settings, signals: &Signals) -> Self {
         let Opened {
             node,
             clients,
-            etcd,
+            further,
             probes,
+            dns_address,
             discovery,
             tokens,
             tls,
+            ..
         } = opened;
         let handle = node.handle();
         let (bytes, operations) = (settings.max_request_bytes.value, settings.max_txn_ops.value);
@@ -348,6 +383,7 @@ impl Running {
         let watchers_max = watchers_max(Descriptors::of_process().clients);
         let app = dui_api::App::with_watchers(handle.clone(), api, watchers_max);
         app.set_build(version());
+        app.use_services(services);
         if let Some(url) = settings.advertise_client_url.value.clone() {
             app.advertise_client_url(url.0);
         }
@@ -373,13 +409,14 @@ impl Running {
             close: watch::Sender::new(false),
             _health: JoinSet::new(),
         };
-        let etcd_address = etcd.as_ref().map(|etcd| etcd.address);
-        running.serve_ports(clients, etcd, probes);
+        let address_of = |what| Some(display(further.iter().find(|it| it.what == what)?.address));
+        let (etcd, consul) = (address_of("etcd"), address_of("consul"));
+        running.serve_ports(clients, further, probes);
         let member = running.node.member();
         tracing::info!(
             target: ALWAYS, event = "ready", member = %member.name, id = %member.id,
             address = %member.address, client = %api.client_address,
-            health = %api.health_address, etcd = etcd_address.map(display), discovery,
+            health = %api.health_address, etcd, consul, dns = dns_address.map(display), discovery,
             cluster = %settings.cluster.value,
             incarnation = member.incarnation.0,
         );
@@ -388,15 +425,10 @@ impl Running {
 
     /// Spawns the servers of the ports, and the task that reopens the ports when the node's address
     /// changes.
-    fn serve_ports(&mut self, clients: Listeners, etcd: Option<Listeners>, probes: Listeners) {
+    fn serve_ports(&mut self, clients: Listeners, further: Vec<Listeners>, probes: Listeners) {
         let (client, moved_clients) = Mover::of(&clients);
         let (health, moved_probes) = Mover::of(&probes);
-        let (etcd_mover, etcd) = etcd
-            .map(|etcd| {
-                let (mover, moved) = Mover::of(&etcd);
-                (mover, (etcd, moved))
-            })
-            .unzip();
+        let (movers, moved_further): (Vec<_>, Vec<_>) = further.iter().map(Mover::of).unzip();
         let closing = self.close.subscribe();
         let closed = move || {
             let mut closing = closing.clone();
@@ -411,13 +443,10 @@ impl Running {
         let app = self.app.clone();
         self.clients.spawn(async move {
             let port = dui_api::Port::clients(app);
-            let for_etcd = async {
-                if let Some((etcd, moved)) = etcd {
-                    serve(port.clone(), etcd, moved, &closed).await;
-                }
-            };
-            let clients = serve(port.clone(), clients, moved_clients, &closed);
-            tokio::join!(clients, for_etcd);
+            let all = [(clients, moved_clients)]
+                .into_iter()
+                .chain(further.into_iter().zip(moved_further));
+            join_all(all.map(|(at, moves)| serve(port.clone(), at, moves, &closed))).await;
         });
         let app = self.app.clone();
         self._health.spawn(async move {
@@ -428,7 +457,7 @@ impl Running {
         let (app, bound) = (self.app.clone(), self.node.bound());
         let moved = move |client, health| app.moved(client, health);
         self._health
-            .spawn(listeners::follow(bound, client, health, etcd_mover, moved));
+            .spawn(listeners::follow(bound, client, health, movers, moved));
     }
 
     /// Serves requests until the node must stop. Returns the exit code.
@@ -501,15 +530,16 @@ async fn locate(settings: &Settings, keys: Keyring) -> Result<Location, String> 
     options.locate().await.map_err(|error| error.to_string())
 }
 
-/// Reads the settings again on each reload request (SIGHUP). Only the log level can
-/// change while a node runs.
-async fn reload(args: Arc<RunArgs>, log: Log, mut signals: Signals) {
+/// Reads the settings again on each reload request (SIGHUP). Only the log level and the
+/// instances of services can change while a node runs.
+async fn reload(args: Arc<RunArgs>, log: Log, services: Services, mut signals: Signals) {
     loop {
         signals.reload().await;
         match settings(&args).await {
             Ok(loaded) => {
                 let level = loaded.settings.log_level.value;
                 log.set_level(level);
+                services.configure(loaded.instances);
                 tracing::info!(target: "dui", event = "reloaded", log_level = %level);
             }
             Err(failure) => {

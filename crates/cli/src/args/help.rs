@@ -19,6 +19,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "put", "get", "delete", "list", "export", "import", "event", "events", "query",
         ],
     ),
+    ("Find services", &["service", "services"]),
     (
         "Do something in one place at a time",
         &["lock", "elect", "locks", "elections"],
@@ -48,6 +49,19 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "dui run --bind auto --key-file cluster.key",
             "dui run --bind auto --key-file cluster.key --data-dir /var/lib/dui --expect 3",
         ],
+    ),
+    (
+        "service",
+        &[
+            "dui service run web --port 8080 -- python3 -m http.server 8080",
+            "dui service register db --port 5432 --tag primary --tcp",
+            "dui service maintenance db-5432 --reason upgrade",
+            "dui service deregister db-5432",
+        ],
+    ),
+    (
+        "services",
+        &["dui services", "dui services web --healthy --watch"],
     ),
     ("up", &["dui up --nodes 5"]),
     ("leave", &["dui leave --wait"]),

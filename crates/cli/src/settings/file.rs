@@ -1,14 +1,16 @@
 //! File: reads settings from a TOML file. Every error message includes the line number.
 //!
-//! The file has no sections. Its keys are the names of the flags, without the leading dashes. This
+//! Apart from `[[service]]`, its keys are the names of the flags, without the leading dashes. This
 //! module checks the TOML type of each value, and converts the value to a string in command-line
 //! syntax. The module `value` parses this string.
 
 use std::fs::File;
 use std::path::Path;
 
+use dui_services::catalog::Definition;
 use toml::de::{DeTable, DeValue};
 
+use super::service;
 use super::table::Setting;
 use super::unknown::nearest;
 use super::value::Shape;
@@ -27,11 +29,18 @@ pub(super) struct Line {
     pub(super) line: usize,
 }
 
+/// What the file has.
+#[derive(Debug, Default)]
+pub(super) struct Contents {
+    pub(super) lines: Vec<Line>,
+    pub(super) instances: Vec<Definition>,
+}
+
 /// Reads the file at `path`.
 ///
 /// # Errors
 /// All errors in the file. Each error includes the path, the line and the remedy.
-pub(super) fn read(path: &Path) -> Result<Vec<Line>, Vec<String>> {
+pub(super) fn read(path: &Path) -> Result<Contents, Vec<String>> {
     let text = contents(path).map_err(|problem| {
         vec![format!(
             "cannot read the settings in {}: {problem}",
@@ -52,15 +61,22 @@ fn contents(path: &Path) -> Result<String, String> {
     Ok(text.map_err(|error| unreadable(path, &error))?.to_string())
 }
 
-fn parse(text: &str) -> Result<Vec<Line>, Vec<(usize, String)>> {
+fn parse(text: &str) -> Result<Contents, Vec<(usize, String)>> {
     let line_at = |offset: usize| 1 + text[..offset].matches('\n').count();
     let table = DeTable::parse(text).map_err(|error| {
         let line = error.span().map_or(1, |span| line_at(span.start));
         vec![(line, error.message().to_owned())]
     })?;
-    let (mut lines, mut problems) = (Vec::new(), Vec::new());
+    let (mut lines, mut instances, mut problems) = (Vec::new(), Vec::new(), Vec::new());
     for (key, value) in table.get_ref() {
         let line = line_at(key.span().start);
+        if key.get_ref() == service::KEY {
+            match service::instances(value) {
+                Ok(all) => instances = all,
+                Err((offset, why)) => problems.push((line_at(offset), format!("service: {why}"))),
+            }
+            continue;
+        }
         let Some(setting) = Setting::find(key.get_ref()) else {
             problems.push((line, unknown(key.get_ref())));
             continue;
@@ -79,7 +95,7 @@ fn parse(text: &str) -> Result<Vec<Line>, Vec<(usize, String)>> {
         }
     }
     if problems.is_empty() {
-        Ok(lines)
+        Ok(Contents { lines, instances })
     } else {
         problems.sort();
         Err(problems)
@@ -155,7 +171,7 @@ mod tests {
         let lines = parse(
             "cluster = 'blue'\n\nclient-port = 0x1e61\ninsecure = true\njoin = ['10.0.0.1', '10.0.0.2']\n",
         )
-        .unwrap();
+        .unwrap().lines;
         let text = |name| lines.iter().find(|line| line.name == name).unwrap();
         assert_eq!(text("cluster").text, "blue");
         assert_eq!(
@@ -199,9 +215,31 @@ mod tests {
     }
 
     #[test]
+    fn instances_are_read_and_a_wrong_one_is_named_by_its_line() {
+        let web = "[[service]]\nname = 'web'\nport = 80\n[[service.checks]]\nttl = '5s'\n";
+        let instances = parse(&format!("role = 'worker'\n{web}")).unwrap().instances;
+        assert_eq!(
+            (instances[0].id().as_str(), instances[0].checks.len()),
+            ("web-80", 1)
+        );
+        for (more, why) in [
+            (web, "has the id 'web-80' too"),
+            ("[[service]]\nname = 'a.b'", "no DNS label"),
+            (
+                "[[service]]\nname = 'a'\nrole = 'worker'",
+                "unknown field `role`",
+            ),
+        ] {
+            let (line, text) = problem(&format!("{web}{more}"));
+            assert!(line == 6 && text.contains(why), "{line}: {text}");
+        }
+        assert!(problem("[service]\nname = 'a'").1.contains("[[service]]"));
+    }
+
+    #[test]
     fn a_file_from_windows_is_read() {
         let lines = parse("\u{feff}cluster = 'blue'\r\nrole = 'worker'\r\n").unwrap();
-        assert_eq!(lines.len(), 2);
+        assert_eq!(lines.lines.len(), 2);
     }
 
     #[test]

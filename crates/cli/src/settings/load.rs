@@ -13,6 +13,7 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use clap::builder::{PossibleValuesParser, ValueParser};
+use dui_services::catalog::Definition;
 use zeroize::Zeroizing;
 
 use super::source::{Raw, Source};
@@ -121,6 +122,8 @@ pub(crate) struct Loaded {
     pub(super) raw: Raw,
     /// The cluster keys from `DUI_KEY`. `None` if the flag `--key-file` is set.
     pub(crate) key: Option<Zeroizing<String>>,
+    /// The instances of services in the settings file.
+    pub(crate) instances: Vec<Definition>,
     /// Variables that look like settings but are unknown, each with a remedy.
     pub(crate) unknown: Vec<(String, String)>,
     /// Warnings about paths that begin with `~`.
@@ -157,9 +160,11 @@ pub(crate) fn load(
     config: Option<&Path>,
 ) -> Result<Loaded, Vec<String>> {
     let variable = |name: &str| variable(name).filter(|text| !text.is_empty());
-    let mut lines = BTreeMap::new();
+    let (mut lines, mut instances) = (BTreeMap::new(), Vec::new());
     if let Some(path) = config {
-        for line in file::read(path)? {
+        let contents = file::read(path)?;
+        instances = contents.instances;
+        for line in contents.lines {
             let path = path.to_owned();
             let source = Source::File {
                 path,
@@ -204,6 +209,7 @@ pub(crate) fn load(
         settings,
         raw,
         key,
+        instances,
         unknown: Vec::new(),
         tildes,
     })

@@ -12,6 +12,7 @@ mod hint;
 mod home;
 mod load;
 mod print;
+mod service;
 mod source;
 mod table;
 mod unknown;

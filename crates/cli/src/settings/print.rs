@@ -31,6 +31,9 @@ pub(crate) fn print(loaded: &Loaded, keys: &Keyring) -> String {
         "# key fingerprints: {} ({from})\n",
         keys.describe()
     ));
+    for instance in &loaded.instances {
+        page.push_str(&format!("# the file has the instance {}\n", instance.id()));
+    }
     for (variable, remedy) in &loaded.unknown {
         page.push_str(&format!("# {variable} is not a setting: {remedy}\n"));
     }

@@ -1,5 +1,6 @@
 //! Table: defines all settings.
 
+use std::net::IpAddr;
 use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -7,6 +8,7 @@ use std::time::Duration;
 use dui_node::PeerPlace;
 use dui_node::core::{ClusterName, NodeName, Role};
 use dui_node::kv::Level;
+use dui_services::catalog::Subnet;
 
 use super::etcd::{ClientUrl, Interval, MinVersion, RequestBytes, TxnOps};
 use super::source::{Raw, Sourced};
@@ -116,6 +118,9 @@ settings! {
     "etcd-port" etcd_port: Option<PortNumber> = "", "PORT",
         "An additional TCP port that works like the client port. It is for etcd clients, which \
          expect port 2379. Both ports serve etcd's API.";
+    "consul-port" consul_port: Option<PortNumber> = "", "PORT",
+        "An additional TCP port that works like the client port. It is for Consul's clients, which \
+         expect port 8500. Both ports serve Consul's routes for services.";
     "advertise-client-url" advertise_client_url: Option<ClientUrl> = "", "URL",
         "The URL under which etcd's member list shows this node, such as https://db1.example:2379. \
          Set it if the certificate has a host name and no IP address. The default has the node's \
@@ -128,6 +133,21 @@ settings! {
     "health-port" health_port: PortNumber = "8888", "PORT",
         "TCP port of /healthz, /readyz, /startupz and /metrics. On loopback, if the default port \
          is in use, the node uses the next free port.";
+    "dns-port" dns_port: Option<PortNumber> = "", "PORT",
+        "UDP and TCP port on which the node answers DNS queries for services, usually 8600. \
+         Without it, the node serves no DNS.";
+    "dns-bind" dns_bind: IpAddr = "127.0.0.1", "IP",
+        "The address of --dns-port. DNS has no tokens, so every host that reaches it sees all \
+         healthy instances.";
+    "dns-rate" dns_rate: NonZeroU32 = "5000", "N",
+        "Maximum number of DNS answers per second by UDP to one remote address. Beyond it, the \
+         client is told to use TCP.";
+    "dns-token-file" dns_token_file: Option<PathBuf> = "", "FILE",
+        "File with the token with which DNS asks the managers for the leaders of elections. A \
+         worker needs it if the managers serve no worker without a token.";
+    "check-subnets" check_subnets: Vec<Subnet> = "", "LIST",
+        "Subnets that the checks of registered instances may reach, besides the addresses of this \
+         host. To set several, repeat the flag or separate them with commas.";
     "discovery" discovery: Discovery = "multicast,broadcast", "LIST",
         "Methods to find other nodes, separated by commas. The node uses all listed methods at \
          the same time. The values are multicast, broadcast, dns:NAME[:PORT], \

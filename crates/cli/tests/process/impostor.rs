@@ -105,6 +105,8 @@ fn told(method: &str, path: &str) -> Value {
             "name": HOSTILE, "role": HOSTILE, "read": [{"from": HOSTILE, "to": HOSTILE}],
             "write": [{"from": HOSTILE, "to": null, "prefix": HOSTILE}],
         }),
+        ("GET", ["services", ..]) => json!({"instances": vec![instance(); MEMBERS], "index": 1}),
+        (_, ["services" | "instances", ..]) => instance(),
         (_, ["views"]) => json!({
             "cluster_id": HOSTILE, "views": vec![view(); MEMBERS], "members": [view()["joined"][0]],
         }),
@@ -163,6 +165,14 @@ fn status() -> Value {
         }],
         "shared": {"entries": 1, "bytes": 1, "bytes_max": 1},
         "disk": {"path": HOSTILE, "free_bytes": null},
+    })
+}
+
+fn instance() -> Value {
+    json!({
+        "name": HOSTILE, "id": HOSTILE, "node": HOSTILE, "node_id": HOSTILE, "address": HOSTILE,
+        "port": 1, "tags": [HOSTILE], "meta": {HOSTILE: HOSTILE}, "weight": 1, "status": HOSTILE,
+        "why": HOSTILE, "maintenance": HOSTILE, "checks": [],
     })
 }
 

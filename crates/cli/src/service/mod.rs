@@ -1,0 +1,83 @@
+//! Service: `dui service` changes the instances of one node, and `dui services` lists all.
+
+mod list;
+mod node;
+mod run;
+
+use std::time::Duration;
+
+use dui_client::{Instance, Registration, ServiceCheck};
+
+use crate::args::{InstanceArgs, ServiceCommand};
+use crate::ask::client_of_one;
+use crate::failure::Failure;
+use crate::screen::Screen;
+use crate::text::Text;
+pub(crate) use list::services;
+pub(crate) use node::{open_dns, start};
+
+/// Returns the exit code.
+pub(crate) async fn service(command: ServiceCommand) -> Result<u8, Failure> {
+    let (instance, json, done) = match command {
+        ServiceCommand::Run(args) => {
+            return run::run(&args, registration(&args.instance, None)).await;
+        }
+        ServiceCommand::Register(args) => {
+            let registration = registration(&args.instance, args.deregister_after);
+            let instance = client_of_one(&args.instance.ask)?
+                .register(&registration)
+                .await?;
+            (instance, args.json, Some("is registered"))
+        }
+        ServiceCommand::Deregister(own) => {
+            let instance = client_of_one(&own.ask)?.deregister(&own.id).await?;
+            (instance, own.json, Some("is removed"))
+        }
+        ServiceCommand::Maintenance(args) if args.off => {
+            let instance = client_of_one(&args.own.ask)?
+                .end_maintenance(&args.own.id)
+                .await?;
+            (instance, args.own.json, Some("is out of maintenance"))
+        }
+        ServiceCommand::Maintenance(args) => {
+            let (client, reason) = (
+                client_of_one(&args.own.ask)?,
+                args.reason.unwrap_or_default(),
+            );
+            let instance = client.begin_maintenance(&args.own.id, &reason).await?;
+            (instance, args.own.json, Some("is in maintenance"))
+        }
+        ServiceCommand::Heartbeat(args) => {
+            let (client, note) = (client_of_one(&args.own.ask)?, args.note.unwrap_or_default());
+            let instance = client.heartbeat(&args.own.id, &args.status, &note).await?;
+            (instance, args.own.json, None)
+        }
+    };
+    let Instance {
+        id, node, status, ..
+    } = &instance;
+    let done = done.map_or_else(|| format!("is {status}"), Into::into);
+    Screen::stdout().answer(json, &instance, || {
+        Text::line(format!("{id} at {node} {done}"))
+    })?;
+    Ok(0)
+}
+
+fn registration(args: &InstanceArgs, deregister_after: Option<Duration>) -> Registration {
+    let text = |duration: Option<Duration>| duration.map(|it| format!("{it:?}"));
+    let mut base = ServiceCheck::default();
+    base.deregister_after = text(deregister_after);
+    let [mut http, mut tcp, mut ttl] = [(); 3].map(|()| base.clone());
+    (http.http, tcp.tcp, ttl.ttl) = (args.http.clone(), args.tcp.clone(), text(args.ttl));
+    let mut it = Registration::new(&args.name, args.port.unwrap_or(0));
+    it.checks = [http, tcp, ttl]
+        .into_iter()
+        .filter(|check| *check != base)
+        .collect();
+    for check in it.checks.iter_mut().filter(|check| check.ttl.is_none()) {
+        (check.interval, check.timeout) = (text(args.interval), text(args.timeout));
+    }
+    (it.id, it.address, it.weight) = (args.id.clone(), args.host.clone(), args.weight);
+    (it.tags, it.meta) = (args.tag.clone(), args.meta.iter().cloned().collect());
+    it
+}

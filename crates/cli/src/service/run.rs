@@ -1,0 +1,187 @@
+//! Run: `dui service run` lists a process as an instance for as long as it runs.
+//!
+//! This process holds the instance by an open request. So whatever ends this process removes the
+//! instance, and the kernel then kills the command too.
+
+use std::cell::Cell;
+use std::convert::Infallible;
+use std::io::{self, IsTerminal};
+use std::net::{IpAddr, SocketAddr};
+use std::process::Stdio;
+use std::time::{Duration, Instant};
+
+use dui_client::{Client, Code, Error, Registration};
+use dui_node::addresses_of;
+use dui_services::catalog::Definition;
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
+
+use super::list::place;
+use crate::args::ServiceRunArgs;
+use crate::ask::client_of_one;
+use crate::exec::{End, Group};
+use crate::failure::Failure;
+use crate::signals::{Children, Signals};
+use crate::tenure::failed;
+use crate::text::Text;
+use crate::{parent, stderr};
+
+const PROBE_EVERY: Duration = Duration::from_millis(10);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// After this time, the user is told that the port is still closed.
+const SLOW_START: Duration = Duration::from_secs(5);
+const RETRY: Duration = Duration::from_millis(100);
+/// How long the node gets to notice that an earlier holder of the id has ended.
+const TAKEN_MAX: Duration = Duration::from_secs(2);
+
+/// Returns the exit code of the command.
+pub(super) async fn run(args: &ServiceRunArgs, registration: Registration) -> Result<u8, Failure> {
+    let definition: Definition = serde_json::from_value(serde_json::to_value(&registration)?)?;
+    definition
+        .validate()
+        .map_err(|why| Failure::usage(why.to_string()))?;
+    if registration.port == 0 {
+        return Err(Failure::usage(
+            "--port must be the port that the command opens, and not 0",
+        ));
+    }
+    let mut signals = Signals::install(Children::Own)?;
+    let client = client_of_one(&args.instance.ask)?;
+    let host = registration.address.as_deref().unwrap_or("127.0.0.1");
+    if accepts(host, registration.port).await {
+        let place = place(host, registration.port);
+        say(&format!(
+            "another process listens at {place} already, and may be listed in place of the command"
+        ));
+    }
+    let mut command = parent::child(&args.command);
+    // A process group in the background is suspended when it reads from the terminal.
+    if io::stdin().is_terminal() {
+        command.stdin(Stdio::null());
+    }
+    let mut child = command.process_group(0).spawn().map_err(failed)?;
+    let mut group = Group::of(&child);
+    let was_listed = Cell::new(false);
+    // Each branch drops the others, and with them the instance.
+    let refusal = tokio::select! {
+        ended = child.wait() => return Ok(End::from(ended.map_err(failed)?).code()),
+        Err(refusal) = keep_listed(&client, &registration, &was_listed) => Some(refusal),
+        () = signals.leave() => None,
+    };
+    if was_listed.get() {
+        say(&format!(
+            "{} is removed; stopping it in {:?}",
+            definition.id(),
+            args.drain
+        ));
+        let _ = timeout(args.drain, child.wait()).await;
+    }
+    group.end(&mut child, args.stop_timeout).await;
+    let code = End::from(child.wait().await.map_err(failed)?).code();
+    refusal.map_or(Ok(code), |refusal| Err(refusal.into()))
+}
+
+/// Ends only if the node refuses the first registration. Once the command has served, nothing that
+/// happens to the node stops it.
+async fn keep_listed(
+    client: &Client,
+    registration: &Registration,
+    was_listed: &Cell<bool>,
+) -> Result<Infallible, Error> {
+    let (mut told, mut first_refusal) = (String::new(), None);
+    loop {
+        let error = match hold(client, registration, was_listed).await {
+            Ok(()) => {
+                told.clear();
+                None
+            }
+            Err(error) => Some(error),
+        };
+        if let Some(error) = error {
+            if let (Error::Problem(problem), false) = (&error, was_listed.get()) {
+                let waited = first_refusal.get_or_insert_with(Instant::now).elapsed();
+                let may_pass = matches!(problem.status, 429 | 503)
+                    || problem.is(Code::InstanceTaken) && waited < TAKEN_MAX;
+                if !may_pass {
+                    return Err(error);
+                }
+            }
+            let text = format!("cannot register, and keeps trying: {error}");
+            if text != told {
+                say(&text);
+                told = text;
+            }
+        }
+        sleep(RETRY).await;
+    }
+}
+
+/// Holds the instance until the node ends that.
+async fn hold(
+    client: &Client,
+    registration: &Registration,
+    was_listed: &Cell<bool>,
+) -> Result<(), Error> {
+    // Later, the port is not tried again: a busy process must not lose its place.
+    if !was_listed.get() {
+        let host = match &registration.address {
+            Some(host) => host.clone(),
+            None => {
+                let address = client.this().await?.member.address;
+                address
+                    .parse()
+                    .map_or(address, |it: SocketAddr| it.ip().to_string())
+            }
+        };
+        if timeout(SLOW_START, opened(&host, registration.port))
+            .await
+            .is_err()
+        {
+            let place = place(&host, registration.port);
+            say(&format!(
+                "waiting until {place} accepts connections: the command must listen there"
+            ));
+            opened(&host, registration.port).await;
+        }
+    }
+    let mut held = client.hold(registration).await?;
+    was_listed.set(true);
+    let it = held.instance();
+    say(&format!(
+        "{} is registered at {}, as {}",
+        it.id,
+        it.node,
+        place(&it.address, it.port)
+    ));
+    held.ended().await;
+    Ok(())
+}
+
+async fn opened(host: &str, port: u16) {
+    // A name costs a lookup each time.
+    let pause = if host.parse::<IpAddr>().is_ok() {
+        PROBE_EVERY
+    } else {
+        RETRY
+    };
+    while !accepts(host, port).await {
+        sleep(pause).await;
+    }
+}
+
+async fn accepts(host: &str, port: u16) -> bool {
+    let addresses = match host.parse::<IpAddr>() {
+        Ok(ip) => vec![ip],
+        Err(_) => addresses_of(host).await.unwrap_or_default(),
+    };
+    for ip in addresses {
+        if let Ok(Ok(_)) = timeout(PROBE_TIMEOUT, TcpStream::connect((ip, port))).await {
+            return true;
+        }
+    }
+    false
+}
+
+fn say(text: &str) {
+    stderr::write(Text::line(format!("dui: {text}")).as_str());
+}
