@@ -26,8 +26,8 @@ use crate::clock;
 #[derive(Clone, Debug, PartialEq)]
 pub struct Sequenced {
     /// The sequence number of the event. After each start of the node, the numbers begin at 1 and
-    /// have no gaps. A [`NodeEvent::Reset`] has no number of its own, and carries the sequence
-    /// number of the node's newest event.
+    /// have no gaps. A [`NodeEvent::Reset`] for missed events has no number of its own, and carries
+    /// the sequence number of the node's newest event.
     pub sequence: u64,
     /// When the event happened, by this node's wall clock, in ms since the Unix
     /// epoch.
@@ -47,7 +47,8 @@ pub enum NodeEvent {
     /// This node begins to leave. This is the last event of every stream.
     Leaving,
     /// Some events were lost, so the reader must fetch the current state again. The reader was too
-    /// slow, or has asked for events that are no longer kept.
+    /// slow, or has asked for events that are no longer kept, or the node has discarded its shared
+    /// entries.
     Reset,
 }
 
@@ -98,6 +99,11 @@ impl History {
     /// Adds a new view.
     pub(crate) fn add_view(&self, cluster: ClusterId, view: View) {
         self.push(NodeEvent::View(cluster, view));
+    }
+
+    /// Tells all readers that the state has changed without events.
+    pub(crate) fn reset(&self) {
+        self.push(NodeEvent::Reset);
     }
 
     /// Adds the final event, which reports that this node has begun to leave.

@@ -224,6 +224,9 @@ impl Shell {
         }
         let earlier_batch = self.last_batch;
         let recovered = self.peer.recover_shared(clock::now(), choice)?;
+        if choice == SharedChoice::Discard {
+            self.history.reset();
+        }
         self.carry_out().await;
         // The new batch removes the discarded entries from the disk. If they stayed there, the node
         // would spread them again after a restart.

@@ -157,6 +157,17 @@ async fn a_decision_about_entries_that_misses_the_disk_is_reported() {
 }
 
 #[tokio::test]
+async fn readers_of_events_learn_that_the_entries_are_discarded() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut shell = shell(parted_peer(), &Arc::new(Store::open(dir.path()).unwrap().0));
+    let mut resets = shell
+        .history
+        .subscribe_to(|it| *it == crate::NodeEvent::Reset);
+    shell.recover_shared(SharedChoice::Discard).await.unwrap();
+    assert!(futures_util::FutureExt::now_or_never(resets.next_event()).is_some());
+}
+
+#[tokio::test]
 async fn discarded_entries_that_stay_on_the_disk_are_reported() {
     for has_log in [true, false] {
         let dir = tempfile::tempdir().unwrap();
