@@ -15,7 +15,7 @@ from tests.harness import crowd, lab, net, nodes, verdict
 
 NODES = 10
 PEER_PORT = 7781
-ROUNDS = verdict.scaled(3)
+ROUNDS = verdict.scaled(9)
 # In a round, two services change on each node.
 SERVICES_PER_ROUND = 2
 CHANGES_PER_ROUND = SERVICES_PER_ROUND * NODES
