@@ -27,6 +27,7 @@ pub(crate) struct ListQuery {
     #[param(value_type = Option<bool>)]
     healthy: Option<String>,
     /// The `index` of an earlier answer, from any node. The node answers when its own differs.
+    #[param(format = "uint64")]
     index: Option<u64>,
     /// The longest wait for that: 1m by default, and at most 10m.
     wait: Option<String>,
