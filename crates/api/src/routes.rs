@@ -7,8 +7,9 @@
 
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::{Method, Uri};
-use axum::response::Response;
+use axum::http::header::{LOCATION, VARY};
+use axum::http::{HeaderMap, Method, StatusCode, Uri};
+use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, delete, get, post, put};
 use dui_client::Code;
 use dui_kv::Limits;
@@ -21,8 +22,8 @@ use crate::app::App;
 use crate::consistent::{elections, lease, locks, txn};
 use crate::control::recover::BACKUP_BYTES_MAX;
 use crate::control::{
-    cluster, doctor, events, health, keys, leader, managers, members, recover, rights, status,
-    views,
+    cluster, doctor, endpoints, events, health, keys, leader, managers, members, recover, rights,
+    status, timeline, views,
 };
 use crate::etcd::Call;
 use crate::exchange::answer::Json;
@@ -33,7 +34,7 @@ use crate::services::list;
 use crate::services::own::{self, REGISTRATION_BYTES_MAX};
 use crate::shared::VALUE_BYTES_MAX;
 use crate::shared::batch::BATCH_BYTES_MAX;
-use crate::{consistent, consul, etcd, queries, shared, watch};
+use crate::{consistent, consul, etcd, queries, shared, ui, watch};
 
 /// One operation of the OpenAPI document, and the role that it requires.
 struct Described {
@@ -97,6 +98,8 @@ routes! {
         get "/v1/members/{member}/why" Read members::why;
         post "/v1/members/{member}/forget" Admin("forget") members::forget;
         post "/v1/leave" Admin("leave") members::leave;
+        get "/v1/endpoints" Read endpoints::endpoints;
+        get "/v1/timeline" Read timeline::timeline;
         get "/v1/discovery" Read members::discovery;
         post "/v1/doctor" Admin("doctor") doctor::doctor;
         get "/v1/keys" Read keys::keys;
@@ -106,6 +109,7 @@ routes! {
         post "/v1/leader" Admin("move") leader::hand_over;
         get "/v1/views" Read views::views;
         get "/v1/managers" Read managers::managers;
+        get "/v1/managers:lag" Read managers::lag;
         post "/v1/managers/{member}/promote" Admin("promote") managers::promote;
         post "/v1/managers/{member}/demote" Admin("demote") managers::demote;
         post "/v1/recover" Admin("recover") recover::recover;
@@ -118,16 +122,22 @@ routes! {
         get "/v1/shared/{*key}" Read shared::read;
         put "/v1/shared/{*key}" Write shared::put [|_| VALUE_BYTES_MAX];
         delete "/v1/shared/{*key}" Write shared::delete;
+        get "/v1/shared:keys" Read shared::keys::list;
+        get "/v1/shared:count" Read shared::keys::count;
         get "/v1/consistent" Read consistent::list;
         put "/v1/consistent" Write consistent::put_by_query [Limits::request_bytes];
         delete "/v1/consistent" Write consistent::delete_by_query;
         get "/v1/consistent/{*key}" Read consistent::read;
         put "/v1/consistent/{*key}" Write consistent::put [Limits::request_bytes];
         delete "/v1/consistent/{*key}" Write consistent::delete;
+        get "/v1/consistent:keys" Read consistent::keys::list;
+        get "/v1/consistent:count" Read consistent::keys::count;
+        get "/v1/consistent:versions" Read consistent::versions::list;
         post "/v1/consistent:txn" Write txn::txn [txn::bytes_max];
         post "/v1/consistent:compact" Write txn::compact;
         get "/v1/leases" Read lease::list;
         post "/v1/leases" Write lease::grant;
+        get "/v1/leases/{id}" Read lease::read;
         put "/v1/leases/{id}" Write lease::keep_alive;
         delete "/v1/leases/{id}" Write lease::revoke;
         get "/v1/locks" Read locks::list;
@@ -192,6 +202,7 @@ pub fn client_router(app: App) -> Router {
 /// crate runs the check itself, because its limits depend on the verdict.
 pub(crate) fn unguarded(app: App) -> Router {
     client_routes()
+        .merge(ui::routes())
         // A request without an event name gets the same refusal as a request with an
         // invalid name.
         .route("/v1/events/", post(events::unnamed).fallback(unknown_path))
@@ -221,10 +232,20 @@ pub fn health_router(app: App) -> Router {
 /// Where to find the documentation.
 #[utoipa::path(
     get, path = "/", operation_id = "getIndex", tag = "meta",
-    responses((status = 200, body = String, content_type = "text/plain", description = "A short text that points to the description of the API"), Always)
+    responses(
+        (status = 200, body = String, content_type = "text/plain", description = "A short text that points to the description of the API"),
+        (status = 302, description = "The client accepts `text/html`, so it is sent to the dashboard"),
+        Always,
+    )
 )]
-async fn root() -> &'static str {
-    "This is a dui node. /openapi.json describes its API, /v1/members lists its cluster.\n"
+async fn root(headers: HeaderMap) -> Response {
+    let vary = [(VARY, "accept")];
+    if ui::wants_page(&headers) {
+        // The location is relative, so it also works behind a proxy that adds a path.
+        return (StatusCode::FOUND, vary, [(LOCATION, "ui/")]).into_response();
+    }
+    let text = "This is a dui node. /ui/ is its dashboard, /openapi.json describes its API, /v1/members lists its cluster.\n";
+    (vary, text).into_response()
 }
 
 /// This OpenAPI document.
@@ -326,7 +347,10 @@ mod tests {
         ("get", "/v1/consistent/{key}", Some("read")),
         ("put", "/v1/consistent/{key}", Some("write")),
         ("post", "/v1/consistent:compact", Some("write")),
+        ("get", "/v1/consistent:count", Some("read")),
+        ("get", "/v1/consistent:keys", Some("read")),
         ("post", "/v1/consistent:txn", Some("write")),
+        ("get", "/v1/consistent:versions", Some("read")),
         ("get", "/v1/discovery", Some("read")),
         ("post", "/v1/doctor", Some("admin")),
         ("get", "/v1/elections", Some("read")),
@@ -334,6 +358,7 @@ mod tests {
         ("post", "/v1/elections/{name}/campaign", Some("write")),
         ("post", "/v1/elections/{name}/proclaim", Some("write")),
         ("post", "/v1/elections/{name}/resign", Some("write")),
+        ("get", "/v1/endpoints", Some("read")),
         ("get", "/v1/events", Some("read")),
         ("get", "/v1/events/{name}", Some("read")),
         ("post", "/v1/events/{name}", Some("write")),
@@ -348,6 +373,7 @@ mod tests {
         ("get", "/v1/leases", Some("read")),
         ("post", "/v1/leases", Some("write")),
         ("delete", "/v1/leases/{id}", Some("write")),
+        ("get", "/v1/leases/{id}", Some("read")),
         ("put", "/v1/leases/{id}", Some("write")),
         ("post", "/v1/leave", Some("admin")),
         ("get", "/v1/locks", Some("read")),
@@ -357,6 +383,7 @@ mod tests {
         ("get", "/v1/managers", Some("read")),
         ("post", "/v1/managers/{member}/demote", Some("admin")),
         ("post", "/v1/managers/{member}/promote", Some("admin")),
+        ("get", "/v1/managers:lag", Some("read")),
         ("get", "/v1/members", Some("read")),
         ("get", "/v1/members/{member}", Some("read")),
         ("post", "/v1/members/{member}/forget", Some("admin")),
@@ -378,7 +405,10 @@ mod tests {
         ("delete", "/v1/shared/{key}", Some("write")),
         ("get", "/v1/shared/{key}", Some("read")),
         ("put", "/v1/shared/{key}", Some("write")),
+        ("get", "/v1/shared:count", Some("read")),
+        ("get", "/v1/shared:keys", Some("read")),
         ("get", "/v1/status", Some("read")),
+        ("get", "/v1/timeline", Some("read")),
         ("get", "/v1/views", Some("read")),
         ("get", "/v1/watch", Some("read")),
     ];

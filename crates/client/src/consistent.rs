@@ -8,7 +8,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::client::{Call, Client, MARGIN};
-use crate::consistent_entry::{ConsistentEntry, ConsistentList, ConsistentWritten, Revision};
+use crate::consistent_entry::{
+    ConsistentEntry, ConsistentList, ConsistentWritten, Revision, VersionList,
+};
 use crate::error::{Error, unless_unknown};
 use crate::path::{key_path, query};
 use crate::request_id::REQUEST_ID;
@@ -182,6 +184,25 @@ impl Client {
         ];
         let call = Call::get(query("/v1/consistent", &parameters));
         self.json(call, self.consistent_timeout()).await
+    }
+
+    /// A page of the versions of a key, newest first, or `None` if the key does not exist. A page
+    /// has at most 100 versions. With `before`, all have a lower revision.
+    pub async fn versions(
+        &self,
+        key: &str,
+        limit: Option<u16>,
+        before: Option<u64>,
+    ) -> Result<Option<VersionList>, Error> {
+        let limit = limit.map(|limit| limit.to_string());
+        let before = before.map(|revision| revision.to_string());
+        let parameters = [
+            ("key", Some(key)),
+            ("limit", limit.as_deref()),
+            ("before", before.as_deref()),
+        ];
+        let call = Call::get(query("/v1/consistent:versions", &parameters));
+        unless_unknown(self.json(call, self.consistent_timeout()).await)
     }
 
     /// Executes a transaction atomically. All its writes get the same revision.

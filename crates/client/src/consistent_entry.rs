@@ -45,6 +45,19 @@ pub struct ConsistentList {
     pub cursor: Option<String>,
 }
 
+/// A page of the versions of a key since it was last created.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[non_exhaustive]
+pub struct VersionList {
+    /// The versions, newest first.
+    pub versions: Vec<ConsistentEntry>,
+    /// Whether older versions follow. To get them, pass the last `revision` as `before`.
+    pub more: bool,
+    /// Whether the versions before these were dropped. Only the last page can say so.
+    pub compacted: bool,
+}
+
 /// A completed write of a consistent entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]

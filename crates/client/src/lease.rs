@@ -22,6 +22,24 @@ pub struct Lease {
     pub ttl_ms: u64,
 }
 
+/// A lease, with its remaining time and its keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[non_exhaustive]
+pub struct LeaseDetails {
+    /// The id of the lease: 16 hexadecimal digits.
+    #[cfg_attr(feature = "openapi", schema(example = "694d81417acd4754"))]
+    pub id: String,
+    /// The time to live after each renewal, in milliseconds.
+    pub ttl_ms: u64,
+    /// The time until the lease expires, in milliseconds.
+    pub remaining_ms: u64,
+    /// The first 100 keys that are attached to the lease, sorted.
+    pub keys: Vec<String>,
+    /// The number of all keys that are attached to the lease.
+    pub key_count: u64,
+}
+
 /// All leases.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -51,6 +69,12 @@ impl Client {
     pub(crate) async fn renew(&self, lease: &str, timeout: Duration) -> Result<Lease, Error> {
         let call = Call::new(Method::PUT, path_of(lease));
         self.json(call, timeout).await
+    }
+
+    /// The remaining time and the keys of a lease. This does not renew the lease.
+    pub async fn lease(&self, lease: &str) -> Result<LeaseDetails, Error> {
+        self.json(Call::get(path_of(lease)), self.consistent_timeout())
+            .await
     }
 
     /// Revokes a lease, and deletes its entries.

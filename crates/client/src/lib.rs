@@ -26,6 +26,7 @@ mod consistent;
 mod consistent_entry;
 mod discovery;
 mod doctor;
+mod endpoint;
 mod entry;
 mod error;
 mod follow;
@@ -33,6 +34,7 @@ mod gateway;
 mod health;
 mod instance;
 mod keeper;
+mod key_page;
 mod keys;
 mod lane;
 mod leader;
@@ -54,6 +56,7 @@ mod sse;
 mod status;
 mod subject;
 mod time;
+mod timeline;
 #[cfg(feature = "tls")]
 mod trust;
 mod txn;
@@ -69,10 +72,11 @@ pub use binary::{Binary, EntryValue, Payload};
 pub use client::{Client, Probe, TIMEOUT};
 pub use consistent::{ConsistentOptions, ReadOptions};
 pub use consistent_entry::{
-    ConsistentChange, ConsistentEntry, ConsistentList, ConsistentWritten, Revision,
+    ConsistentChange, ConsistentEntry, ConsistentList, ConsistentWritten, Revision, VersionList,
 };
 pub use discovery::{Discovery, ProviderInfo, ProviderState};
 pub use doctor::{Check, CheckState, Diagnosis, Finding};
+pub use endpoint::{Endpoint, EndpointList};
 pub use entry::{
     Batch, BatchResult, BatchResults, ChangeKind, Entry, EntryList, Operation, OperationKind,
     SharedChange, Written,
@@ -82,15 +86,16 @@ pub use follow::Follow;
 pub use gateway::Messages;
 pub use health::{Health, HealthCondition, HealthReport, StoreUse};
 pub use instance::{Instance, InstanceCheck, InstanceList, Registration, ServiceCheck};
+pub use key_page::{KeyCount, KeyPage, KeyQuery};
 pub use keys::{
     AllKeys, KeyList, KeyUse, ManagersKeyList, ManagersKeyUse, MemberKeys, MemberManagersKeys,
 };
 pub use lane::{Lane, Prepared};
 pub use leader::{Leader, LeaderState};
-pub use lease::{Lease, LeaseList};
+pub use lease::{Lease, LeaseDetails, LeaseList};
 pub use lock::{Leadership, Lock, LockOptions, Observe};
 pub use lock_queue::{ElectionList, HeldLock, LockList, LockPlace, LockQueue};
-pub use manager::{Manager, ManagerList, Part};
+pub use manager::{LagList, Manager, ManagerLag, ManagerList, Part};
 pub use member::{
     Forgotten, LeaveOutcome, Member, MemberList, MemberState, Role, SelfInfo, UnknownState, Why,
     WhyEntry,
@@ -109,6 +114,7 @@ pub use status::{DiskUse, MemberCounts, NodeStatus, SharedUse};
 #[doc(hidden)]
 pub use subject::common_name;
 pub use time::{parse_duration, rfc3339};
+pub use timeline::{Timeline, TimelineEvent};
 pub use txn::{Compare, Comparison, Txn, TxnOperation, TxnOperationResult, TxnResult};
 pub use user_event::{EventList, UserEvent};
 pub use view::{View, ViewList, ViewMember};

@@ -27,6 +27,9 @@ use crate::storage::small_files::SmallFiles;
 use crate::streams::Security;
 use crate::timings::Timings;
 
+/// How many keys one call of [`Handle::count_shared`] counts.
+const COUNT_STEP: usize = 4_096;
+
 /// The state of a node, for health checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Status {
@@ -236,6 +239,43 @@ impl Handle {
                 entries: peer.list(now, &prefix, after.as_deref(), limit),
                 at_ms: peer.shared_ms(now),
                 sequence: history.newest(),
+            })
+            .await
+    }
+
+    /// The keys of the entries that [`Handle::page`] returns.
+    ///
+    /// # Errors
+    /// [`HandleError::Stopped`].
+    pub async fn shared_keys(
+        &self,
+        prefix: String,
+        after: Option<String>,
+        limit: usize,
+    ) -> Result<Vec<String>, HandleError> {
+        self.core
+            .ask(move |peer, now| {
+                let keys = peer.shared_keys(now, &prefix, after.as_deref());
+                keys.take(limit).map(String::from).collect()
+            })
+            .await
+    }
+
+    /// Counts the next few thousand shared entries whose keys begin with `prefix` and are greater
+    /// than `after`. If more may follow, also returns the `after` for the next call.
+    ///
+    /// # Errors
+    /// [`HandleError::Stopped`].
+    pub async fn count_shared(
+        &self,
+        prefix: String,
+        after: Option<String>,
+    ) -> Result<(usize, Option<String>), HandleError> {
+        self.core
+            .ask(move |peer, now| {
+                let keys = peer.shared_keys(now, &prefix, after.as_deref());
+                let (count, last) = (1..=COUNT_STEP).zip(keys).last().unwrap_or_default();
+                (count, (count == COUNT_STEP).then(|| last.into()))
             })
             .await
     }

@@ -20,6 +20,7 @@ use dui_managers::state::View;
 use futures_core::Stream;
 
 use crate::clock;
+use crate::timeline::Timeline;
 
 /// An event with its sequence number. Clients of Server-Sent Events use this number to resume after
 /// an interruption.
@@ -68,6 +69,7 @@ type Wants = fn(&NodeEvent) -> bool;
 #[derive(Debug, Default)]
 pub(crate) struct History {
     ring: Mutex<Ring>,
+    timeline: Mutex<Timeline>,
 }
 
 #[derive(Debug, Default)]
@@ -93,7 +95,13 @@ struct Waiting {
 impl History {
     /// Adds an event of the core.
     pub(crate) fn add(&self, event: Event) {
+        self.timeline().note(&event);
         self.push(NodeEvent::Core(event));
+    }
+
+    /// The changes of the members and of the leader, which outlast the other events.
+    pub(crate) fn timeline(&self) -> MutexGuard<'_, Timeline> {
+        self.timeline.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Adds a new view.

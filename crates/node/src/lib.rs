@@ -45,6 +45,7 @@ pub mod service;
 mod shared;
 mod storage;
 mod streams;
+mod timeline;
 mod timings;
 
 pub use clock::boot as boot_id;
@@ -82,4 +83,5 @@ pub use resolve::addresses_of;
 pub use shared::{SharedWrite, WriteFailure, WriteResult};
 pub use storage::StorageError;
 pub use storage::small_files::SmallFiles;
+pub use timeline::TimelineEvent;
 pub use timings::Timings;

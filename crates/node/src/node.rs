@@ -243,6 +243,9 @@ impl Node {
         let history = Arc::new(History::default());
         let (stop, stopping) = oneshot::channel();
         let member = peer.this().member;
+        history
+            .timeline()
+            .note(&dui_core::Event::MemberAlive(member.clone()));
         let shell = Shell::new(
             peer,
             home.udp.socket().clone(),
@@ -313,6 +316,7 @@ impl Node {
             rpc_server.open(Arc::new(HealthService { node, rest }));
             tokio::spawn(service::serve(handle.service(), rpc_server.links()));
             tokio::spawn(health::watch(handle.clone()));
+            tokio::spawn(crate::timeline::follow_leader(handle.clone()));
         }
         Ok(Node {
             member,

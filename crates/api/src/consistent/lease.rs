@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use axum::extract::State;
-use dui_client::{Code, Lease, LeaseList, Problem, Revision, parse_duration};
+use dui_client::{Code, Lease, LeaseDetails, LeaseList, Problem, Revision, parse_duration};
+use dui_kv::Error::LeaseNotFound;
 use dui_kv::{Body, Change, LeaseGrantRequest, LeaseRevokeRequest};
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -16,6 +17,9 @@ use crate::exchange::answer::Json;
 use crate::exchange::extract::{Query, Segment};
 use crate::exchange::openapi::{AgreedReads, AgreedWrites, Always};
 use crate::exchange::refusal::Refusal;
+
+/// How many keys of a lease are shown.
+const KEYS_MAX: u32 = 100;
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
@@ -57,6 +61,41 @@ pub(crate) async fn grant(
     Ok(Json(shown(granted.id, granted.ttl)))
 }
 
+/// A lease, with its remaining time and its first 100 keys.
+///
+/// This does not renew the lease. The client must be allowed to read all keys of the lease.
+#[utoipa::path(
+    get, path = "/v1/leases/{id}", operation_id = "getLease", tag = "consistent",
+    params(("id" = String, Path, description = "The id of the lease")),
+    responses(
+        (status = 200, body = LeaseDetails, description = "The lease"),
+        (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`"),
+        (status = 404, body = Problem, content_type = "application/problem+json", description = "`unknown_lease`"),
+        Always,
+        AgreedReads,
+    )
+)]
+pub(crate) async fn read(
+    State(app): State<App>,
+    Segment(id): Segment,
+) -> Result<Json<LeaseDetails>, Refusal> {
+    let (id, service) = (lease(&id)?, app.service());
+    let state = service.lease_details(id, KEYS_MAX).await.map_err(unread)?;
+    if state.granted_ttl == 0 {
+        return Err(unread(LeaseNotFound.into()));
+    }
+    let keys = state.keys.iter().map(|key| String::from_utf8_lossy(key));
+    let mut details = LeaseDetails::default();
+    Lease {
+        id: details.id,
+        ttl_ms: details.ttl_ms,
+    } = shown(id, state.granted_ttl);
+    details.remaining_ms = state.left_ms;
+    details.keys = keys.map(String::from).collect();
+    details.key_count = state.key_count;
+    Ok(Json(details))
+}
+
 /// Renew a lease, so that its time to live starts again.
 #[utoipa::path(
     put, path = "/v1/leases/{id}", operation_id = "keepLeaseAlive", tag = "consistent",
@@ -77,9 +116,7 @@ pub(crate) async fn keep_alive(
     let renewed = app.service().renew(vec![id]).await.map_err(unread)?;
     let ttl = renewed.ttls.first().copied().unwrap_or(0);
     if ttl == 0 {
-        let detail = "there is no such lease: it has ended or never existed; GET /v1/leases \
-                      lists all leases";
-        return Err(Refusal::new(Code::UnknownLease, detail));
+        return Err(unread(LeaseNotFound.into()));
     }
     Ok(Json(shown(id, ttl)))
 }

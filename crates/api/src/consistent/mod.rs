@@ -9,11 +9,14 @@ mod condition;
 pub(crate) mod convert;
 pub(crate) mod elections;
 mod guard;
+pub(crate) mod keys;
 pub(crate) mod lease;
 pub(crate) mod locks;
 mod page;
 mod queue;
+mod series;
 pub(crate) mod txn;
+pub(crate) mod versions;
 
 use axum::extract::{Request, State};
 use axum::http::header::ETAG;

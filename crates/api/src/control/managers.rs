@@ -1,9 +1,10 @@
 //! Managers: lists the managers, and lets an operator decide which of them may vote.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use axum::extract::State;
-use dui_client::{Code, Manager, ManagerList, MemberState, Part};
+use dui_client::{Code, LagList, Manager, ManagerLag, ManagerList, MemberState, Part};
 use dui_node::consensus::rpc::Operation;
 use dui_node::core;
 use tokio::time::{Instant, sleep};
@@ -37,6 +38,37 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 )]
 pub(crate) async fn managers(State(app): State<App>) -> Result<Json<ManagerList>, Refusal> {
     Ok(Json(list(&app).await?))
+}
+
+/// How many log records each voter and learner is behind the leader.
+///
+/// Any node can answer: it asks the leader, and waits at most 1.5 s. The numbers are `null` if
+/// there is no leader, if it does not answer, or if it runs an older release.
+#[utoipa::path(
+    get, path = "/v1/managers:lag", operation_id = "getLag", tag = "leader",
+    responses((status = 200, body = LagList, description = "The voters and learners"), Always)
+)]
+pub(crate) async fn lag(State(app): State<App>) -> Result<Json<LagList>, Refusal> {
+    let members = ask(app.handle().members()).await?;
+    let news = ask(app.handle().leader()).await?.news;
+    let matched = ask(app.handle().matched()).await?;
+    let last = matched.values().max();
+    let mut ids: BTreeSet<_> = matched.keys().copied().collect();
+    ids.extend(news.into_iter().flat_map(|news| news.voters));
+    let mut list = LagList::default();
+    for id in ids {
+        let member = members.iter().find(|member| member.id == id);
+        let mut manager = ManagerLag::default();
+        manager.id = id.to_string();
+        manager.name = member.map(|it| it.name.to_string()).unwrap_or_default();
+        // A leader has 0 for a manager that has not answered it yet.
+        manager.matched = matched.get(&id).copied().filter(|at| *at > 0);
+        manager.lag = last.zip(manager.matched).map(|(last, at)| last - at);
+        list.managers.push(manager);
+    }
+    list.managers
+        .sort_by(|one, other| one.name.cmp(&other.name));
+    Ok(Json(list))
 }
 
 /// Allow a demoted manager to vote again.

@@ -3,6 +3,7 @@
 pub(crate) mod cluster;
 pub(crate) mod convert;
 pub(crate) mod doctor;
+pub(crate) mod endpoints;
 pub(crate) mod events;
 pub(crate) mod health;
 pub(crate) mod keys;
@@ -14,4 +15,5 @@ pub(crate) mod recover;
 pub(crate) mod resolve;
 pub(crate) mod rights;
 pub(crate) mod status;
+pub(crate) mod timeline;
 pub(crate) mod views;

@@ -8,6 +8,7 @@ pub(crate) mod extract;
 pub(crate) mod few;
 pub(crate) mod flat;
 pub(crate) mod in_flight;
+pub(crate) mod key_pager;
 pub(crate) mod listing;
 pub(crate) mod octets;
 pub(crate) mod openapi;

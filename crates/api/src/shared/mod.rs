@@ -2,6 +2,7 @@
 
 pub(crate) mod batch;
 pub(crate) mod entry_json;
+pub(crate) mod keys;
 mod owner;
 mod page;
 mod write;

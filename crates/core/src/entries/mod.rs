@@ -94,6 +94,21 @@ impl Entries {
         self.state.store.list(live, prefix, after, limit)
     }
 
+    /// The keys of the values that [`Self::list`] returns.
+    pub(crate) fn keys<'a>(
+        &'a self,
+        now: Now,
+        prefix: &'a str,
+        after: Option<&str>,
+    ) -> impl Iterator<Item = &'a str> + use<'a> {
+        let store = &self.state.store;
+        // Looking a value up is much slower than reading its key, and only needed if one is due.
+        let at_ms = self.life_ms(now, None);
+        let none_is_due = store.due_ms().is_none_or(|due_ms| at_ms < due_ms);
+        let keys = store.keys(prefix, after);
+        keys.filter(move |key| none_is_due || self.get(now, key).is_some())
+    }
+
     /// All entries and tombstones; see
     /// [`Peer::contents`](crate::Peer::contents).
     pub(crate) fn contents(&self, after: Option<&Key>, limit: usize) -> Vec<Entry> {

@@ -29,6 +29,16 @@ impl Peer {
         self.entries.list(now, prefix, after, limit)
     }
 
+    /// The keys of the entries that [`list`](Self::list) returns, without a limit.
+    pub fn shared_keys<'a>(
+        &'a self,
+        now: Now,
+        prefix: &'a str,
+        after: Option<&str>,
+    ) -> impl Iterator<Item = &'a str> + use<'a> {
+        self.entries.keys(now, prefix, after)
+    }
+
     /// Returns at most `limit` entries, including the markers of deleted and expired entries. The
     /// entries are sorted by name (a hash of key and version), and begin after the name `after`.
     /// The caller stores these entries in the data directory, and passes them to

@@ -249,6 +249,17 @@ impl Store {
         self.leases.get(lease).map(|lease| lease.granted_ms)
     }
 
+    /// The time at which a lease expires, on the managers' common `Clock`. `None` if the lease does
+    /// not exist.
+    pub fn lease_ends_ms(&self, id: i64) -> Option<u64> {
+        self.leases.get(id).map(|lease| lease.ends_ms)
+    }
+
+    /// The number of keys with this lease.
+    pub fn lease_key_count(&self, id: i64) -> usize {
+        self.versions.count_leased(id)
+    }
+
     /// The keys with this lease, sorted.
     pub fn lease_keys(&self, id: i64) -> impl Iterator<Item = &[u8]> {
         self.versions.leased(id).map(Record::key)

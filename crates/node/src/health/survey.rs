@@ -5,6 +5,7 @@
 //! on demand: thousands of workers must not poll them.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::time::Duration;
 
@@ -46,6 +47,9 @@ const COMMON: [Kind; 6] = [
 struct Report {
     leads: bool,
     health: Health,
+    /// Only from the leader: see [`Handle::matched`]. An older release omits it.
+    #[serde(default)]
+    matched: Vec<(u128, u64)>,
 }
 
 impl Handle {
@@ -130,6 +134,40 @@ impl Handle {
             let _ = tokio::time::timeout(CHECK_MAX, asking).await;
         }
         self.leader().await
+    }
+
+    /// The last log record that each voter and learner has, as the leader knows it. Empty if there
+    /// is no leader, if it does not answer within 1.5 s, or if it runs an older release.
+    ///
+    /// # Errors
+    /// [`HandleError::Stopped`].
+    pub async fn matched(&self) -> Result<BTreeMap<NodeId, u64>, HandleError> {
+        let matched = match self.leader().await?.leader {
+            Some(leader) if leader.id == self.this().await?.member.id => self.matched_here(),
+            Some(leader) => {
+                let report = self.report_of(leader.id, SURVEY_MAX).await;
+                report.ok().flatten().map_or(Vec::new(), |it| it.matched)
+            }
+            None => Vec::new(),
+        };
+        Ok(matched
+            .into_iter()
+            .map(|(id, at)| (NodeId(id), at))
+            .collect())
+    }
+
+    fn matched_here(&self) -> Vec<(u128, u64)> {
+        let Some(mut status) = self.group().map(|it| it.status).filter(|it| it.leads) else {
+            return Vec::new();
+        };
+        status
+            .matched
+            .extend(status.leader.map(|own| (own, status.last)));
+        status
+            .matched
+            .into_iter()
+            .map(|(id, at)| (id.0, at))
+            .collect()
     }
 
     /// Asks the leader whether it still leads. Silence proves nothing, and changes nothing.
@@ -223,7 +261,13 @@ impl<S: Service> Service for HealthService<S> {
             let health = node.health().await.ok()?;
             let is_led = node.leader().await.ok()?.leader.is_some();
             let leads = is_led && node.group().is_some_and(|group| group.status.leads);
-            serde_json::to_vec(&Report { leads, health }).ok()
+            let matched = node.matched_here();
+            serde_json::to_vec(&Report {
+                leads,
+                health,
+                matched,
+            })
+            .ok()
         })
     }
 }

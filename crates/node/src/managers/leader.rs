@@ -24,9 +24,10 @@ impl Handle {
     /// # Errors
     /// [`HandleError::Stopped`].
     pub async fn leader(&self) -> Result<LeaderStatus, HandleError> {
-        let (news, leader, able, own) = self
+        let history = self.history.clone();
+        let (news, leader, able, own, read_at) = self
             .core
-            .ask(|peer, _| {
+            .ask(move |peer, _| {
                 let news = peer.leader_news().cloned();
                 let leaving = peer.this().leaving;
                 let own = peer.this().member.id;
@@ -39,7 +40,7 @@ impl Handle {
                     let voters = news.voters.iter().filter_map(|id| peer.member(*id));
                     voters.filter(leads).count()
                 });
-                (news, member.filter(leads), able, own)
+                (news, member.filter(leads), able, own, history.newest())
             })
             .await?;
         let managers = &self.managers;
@@ -68,12 +69,15 @@ impl Handle {
             },
             _ => lock(&managers.why).clone(),
         };
-        Ok(LeaderStatus {
+        let status = LeaderStatus {
             leader: leader.filter(|_| state == LeaderState::Led),
             why: (state != LeaderState::Led).then_some(why),
             state,
             news,
-        })
+        };
+        // So the timeline has each change of the leader before any caller can report it.
+        self.history.timeline().note_leader(&status, read_at);
+        Ok(status)
     }
 
     /// The views (numbered member lists) that this node stores.

@@ -36,6 +36,10 @@ pub struct LeaseQuery {
     /// Whether the answer lists the keys of the lease.
     #[prost(bool, tag = "2")]
     pub keys: bool,
+    /// Not in etcd. If this is above 0, the answer has at most this many keys, and has `key_count`
+    /// and `left_ms`. A leader of an older release ignores it.
+    #[prost(uint32, tag = "1000")]
+    pub keys_max: u32,
 }
 
 /// The state of a lease: etcd's `LeaseTimeToLiveResponse`.
@@ -57,6 +61,12 @@ pub struct LeaseState {
     /// The keys of the lease, if they were requested.
     #[prost(bytes = "vec", repeated, tag = "5")]
     pub keys: Vec<Vec<u8>>,
+    /// The number of keys of the lease. Only from [`Service::lease_details`].
+    #[prost(uint64, tag = "1000")]
+    pub key_count: u64,
+    /// The remaining time, in ms. Only from [`Service::lease_details`].
+    #[prost(uint64, tag = "1001")]
+    pub left_ms: u64,
 }
 
 /// All leases: etcd's `LeaseLeasesResponse`.
@@ -126,7 +136,21 @@ impl Service {
 
     /// The remaining time of a lease, and its keys if `keys` is set.
     pub async fn time_to_live(&self, id: i64, keys: bool) -> Result<LeaseState, Error> {
-        self.call(LeaseQuery { id, keys }).await
+        let keys_max = 0;
+        self.call(LeaseQuery { id, keys, keys_max }).await
+    }
+
+    /// Like [`Self::time_to_live`], with the first `keys_max` keys (at least 1), and the number of
+    /// all keys.
+    pub async fn lease_details(&self, id: i64, keys_max: u32) -> Result<LeaseState, Error> {
+        let (keys, keys_max) = (true, keys_max.max(1));
+        let mut lease = self.call(LeaseQuery { id, keys, keys_max }).await?;
+        // A leader of an older release sends all keys, and only whole seconds.
+        let seconds = u64::try_from(lease.ttl).unwrap_or_default();
+        lease.left_ms = lease.left_ms.max(seconds.saturating_mul(1_000));
+        lease.key_count = lease.key_count.max(lease.keys.len() as u64);
+        lease.keys.truncate(keys_max as usize);
+        Ok(lease)
     }
 
     /// All leases. A caller that may not read all keys gets only those with keys that it may read.
@@ -175,10 +199,22 @@ impl Call for LeaseQuery {
             !self.keys || store.is_lease_within(id, it.readable())
         })?;
         let header = Some(service.header(store.revision())?);
-        let lease = store.lease_until_removed(id, service.consistent.now_ms());
+        let now_ms = service.consistent.now_ms();
+        let lease = store.lease_until_removed(id, now_ms);
+        let (keys_max, key_count, left_ms) = match store.lease_ends_ms(id) {
+            Some(ends_ms) if self.keys && self.keys_max > 0 => (
+                self.keys_max as usize,
+                store.lease_key_count(id) as u64,
+                ends_ms.saturating_sub(now_ms),
+            ),
+            _ => (usize::MAX, 0, 0),
+        };
         let keys = match self.keys && lease.is_some() {
             true => {
-                let keys = move || store.lease_keys(id).map(<[u8]>::to_vec).collect();
+                let keys = move || {
+                    let keys = store.lease_keys(id).take(keys_max);
+                    keys.map(<[u8]>::to_vec).collect()
+                };
                 service.node().budget.pass(keys).await
             }
             false => Vec::new(),
@@ -190,6 +226,8 @@ impl Call for LeaseQuery {
             ttl,
             granted_ttl,
             keys,
+            key_count,
+            left_ms,
         })
     }
 }

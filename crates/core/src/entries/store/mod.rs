@@ -205,17 +205,27 @@ impl Store {
         after: Option<&str>,
         limit: usize,
     ) -> Vec<Entry> {
-        let start = match after {
-            Some(after) if after >= prefix => Bound::Excluded(after),
-            _ => Bound::Included(prefix),
-        };
-        self.keys
-            .range::<str, _>((start, Bound::Unbounded))
-            .take_while(|key| key.starts_with(prefix))
+        self.keys(prefix, after)
             .filter_map(|key| self.get(key))
             .filter(|entry| live(entry))
             .take(limit)
             .collect()
+    }
+
+    /// The keys of values, in order, that begin with `prefix` and come after `after`. A value may
+    /// have just expired.
+    pub(crate) fn keys<'a>(
+        &'a self,
+        prefix: &'a str,
+        after: Option<&str>,
+    ) -> impl Iterator<Item = &'a str> + use<'a> {
+        let start = match after {
+            Some(after) if after >= prefix => Bound::Excluded(after),
+            _ => Bound::Included(prefix),
+        };
+        let keys = self.keys.range::<str, _>((start, Bound::Unbounded));
+        keys.map(|key| &**key)
+            .take_while(move |key| key.starts_with(prefix))
     }
 
     /// All entries and tombstones whose name comes after `after`, in the order
