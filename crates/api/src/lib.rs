@@ -41,6 +41,7 @@ mod routes;
 mod server;
 mod services;
 mod shared;
+mod ui;
 mod watch;
 
 pub use access::auth::{BadLine, BadPrefixes, BadToken, Role, Token, Tokens, UnknownRole};

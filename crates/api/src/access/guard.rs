@@ -43,6 +43,7 @@ use crate::etcd::{self, Call, Counted};
 use crate::exchange::in_flight::InFlight;
 use crate::exchange::refusal::Refusal;
 use crate::server::connection::Connection;
+use crate::ui;
 
 /// The routes of a port, together with their *guard*. The guard checks whether each request is
 /// allowed.
@@ -380,7 +381,8 @@ fn check(
     let client = match client {
         Ok(client) => Some(client),
         Err(refusal) if refusal.status() == StatusCode::UNAUTHORIZED => {
-            call.filter(|call| call.is_open()).ok_or(refusal)?;
+            let is_open = call.map_or_else(|| ui::is_open(request), Call::is_open);
+            is_open.then_some(()).ok_or(refusal)?;
             None
         }
         Err(refusal) => return Err(refusal),
