@@ -53,6 +53,8 @@ LASTING = [
 TYPED = [
     "status", "status --cluster", "members", "members -o wide", "members -o name --role manager", "leader", "managers",
     "views", "why bo", "events", "events deploy", "list", "list config/ --limit 1", "get config/site",
+    "timeline", "endpoints", "list config/ --keys-only", "list --consistent --separator /", "list --contains SITE",
+    "list config/ --count", "history jobs/7",
     "get --prefix config/", "export", "query load cpu --tag rack=a1", "keys", "rights", "doctor", "health",
     "health --ready", "run --print-config", "sim --nodes 10",
     "bench --mix put --clients 1 --keys 5 --requests 50 --warm-up 0s",
@@ -91,6 +93,7 @@ WRONG = [
     "migrate etcd 127.0.0.1:1", "migrate etcd 127.0.0.1:7777", "compact 0",
     "service register web.example", "service register web --http health", "service register web --interval 1s",
     "service deregister missing", "service run web -- true", "service run web --port 8080 -- ./missing",
+    "history missing", "lease show 2a", "endpoints nobody", "list --count --limit 1",
     "list --limit x", "import broken.jsonl", "import missing.jsonl", "event ''", "query dui/status",
     "query load --tag rack=z9", "query load --tag rack", "keys generate --out entries.jsonl",
     "token generate --role boss --name x", "token generate --role read --name a:b", "tls self-signed --name 'no host'",

@@ -28,6 +28,8 @@ WORDS = (
     (r"(?<=[/~])[0-9a-f]{6,16}\b", "ID"),
     (r"\b\d{12,}\b", "NUMBER"),
     (r"(?<=revision )\d+\b", "N"),
+    # The column MATCHED of `dui managers`.
+    (r"(?<=  no    )\d+", "N"),
     (BEFORE + r"\d+[smhd]" + BEHIND, "AGE"),
     (BEFORE + r"(?:\d+(?:\.\d+)?ms|\d+\.\d+s)" + BEHIND, "TIME"),
     (r"(?<![\d.])\d+\.\d+(?!\.?\d| %)", "N"),

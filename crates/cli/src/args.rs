@@ -12,6 +12,7 @@ mod foreign;
 mod help;
 mod keys;
 mod locks;
+mod lookups;
 mod members;
 mod migrate;
 mod query;
@@ -37,8 +38,8 @@ use crate::sim::SimArgs;
 use crate::version::version;
 pub(crate) use address::{Address, Ask};
 pub(crate) use consistent::{
-    CompactArgs, GrantArgs, KeepAliveArgs, LeaseArgs, LeaseCommand, LeasesArgs, ReadConsistent,
-    RevokeArgs, TxnArgs,
+    CompactArgs, GrantArgs, HistoryArgs, KeepAliveArgs, LeaseArgs, LeaseCommand, LeasesArgs,
+    OneLeaseArgs, ReadConsistent, TxnArgs,
 };
 pub(crate) use context::{ContextAdd, ContextArgs, ContextCommand};
 pub(crate) use entries::{
@@ -46,6 +47,7 @@ pub(crate) use entries::{
 };
 pub(crate) use keys::{KeysArgs, KeysCommand};
 pub(crate) use locks::{ElectArgs, HoldArgs, LockArgs, LocksArgs};
+pub(crate) use lookups::{EndpointsArgs, TimelineArgs};
 pub(crate) use members::{Format, MembersArgs};
 pub(crate) use migrate::{EtcdArgs, MigrateArgs, MigrateCommand};
 pub(crate) use query::QueryArgs;
@@ -121,6 +123,14 @@ pub(crate) enum Command {
     Managers(ManagersArgs),
     /// Explains why a member is alive, suspect, failed or left.
     Why(WhyArgs),
+    /// Lists the latest changes of the members and of the leader.
+    ///
+    /// Each node keeps the last 512 changes that it has seen since its start.
+    Timeline(TimelineArgs),
+    /// Lists the URLs at which clients reach the members.
+    ///
+    /// A member that does not answer within 2 s is left out.
+    Endpoints(EndpointsArgs),
     /// Shows changes when they happen, or runs a command for each.
     Watch(WatchArgs),
     /// Publishes an event to every node.
@@ -169,6 +179,10 @@ pub(crate) enum Command {
     ///
     /// Exit code 1 means that a condition was false.
     Txn(TxnArgs),
+    /// Lists the versions of a consistent entry, newest first.
+    ///
+    /// The list goes back to the creation of the entry, unless older revisions were compacted.
+    History(HistoryArgs),
     /// Grants, renews and ends leases of consistent entries.
     ///
     /// A lease expires if it is not renewed in time. All entries that are attached to the lease are

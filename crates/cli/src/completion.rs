@@ -69,7 +69,7 @@ fn with_words(command: Command) -> Command {
         (_, "key" | "prefix") | ("watch", "shared" | "consistent") => {
             arg.add(ArgValueCompleter::new(keys))
         }
-        ("keep-alive" | "revoke", "id") => arg.add(ArgValueCandidates::new(leases)),
+        ("keep-alive" | "revoke" | "show", "id") => arg.add(ArgValueCandidates::new(leases)),
         (_, "context") | ("use" | "remove", "name") => arg.add(ArgValueCandidates::new(contexts)),
         _ => arg,
     };
@@ -91,7 +91,7 @@ fn members() -> Vec<CompletionCandidate> {
 /// `typed`.
 fn keys(typed: &OsStr) -> Vec<CompletionCandidate> {
     let typed = typed.to_string_lossy();
-    let is_consistent = std::env::args_os().any(|word| word == "--consistent");
+    let is_consistent = std::env::args_os().any(|word| word == "--consistent" || word == "history");
     let keys = asked(async |client| keys_of(&client, &typed, is_consistent).await);
     let keys = keys.unwrap_or_default();
     let keys = keys.iter().map(|key| up_to_slash(key, &typed));

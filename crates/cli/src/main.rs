@@ -113,6 +113,8 @@ async fn dispatch(command: Command) -> Result<u8, Failure> {
         Command::Views(args) => while_read(args.watch, ask::views(args)).await,
         Command::Managers(args) => ask::managers(args).await,
         Command::Why(args) => ask::why(args).await,
+        Command::Timeline(args) => ask::timeline(args).await,
+        Command::Endpoints(args) => ask::endpoints(args).await,
         Command::Watch(args) => {
             // With --exec, do not exit when stdout is closed. In this mode, the watch itself prints
             // nothing, and it must continue to run the user's commands.
@@ -129,6 +131,7 @@ async fn dispatch(command: Command) -> Result<u8, Failure> {
         Command::Export(args) => ask::export(args).await,
         Command::Import(args) => ask::import(args).await,
         Command::Txn(args) => return ask::txn(args).await,
+        Command::History(args) => ask::history(args).await,
         Command::Lease(args) => {
             let endless = matches!(args.command, LeaseCommand::KeepAlive(_));
             while_read(endless, ask::lease(args.command)).await

@@ -397,6 +397,7 @@ impl Running {
             owner::serve(app.clone(), api.client_address);
             tokio::spawn(file.follow(app.clone(), signals.clone()));
         }
+        let dashboard = dashboard(api.client_address, tls.is_some());
         if let Some((files, tls)) = tls {
             app.use_tls(tls);
             tokio::spawn(files.follow(app.clone(), signals.clone()));
@@ -418,7 +419,7 @@ impl Running {
             address = %member.address, client = %api.client_address,
             health = %api.health_address, etcd, consul, dns = dns_address.map(display), discovery,
             cluster = %settings.cluster.value,
-            incarnation = member.incarnation.0,
+            incarnation = member.incarnation.0, dashboard,
         );
         running
     }
@@ -547,6 +548,15 @@ async fn reload(args: Arc<RunArgs>, log: Log, services: Services, mut signals: S
             }
         }
     }
+}
+
+/// The URL of the dashboard, for a browser on this host.
+fn dashboard(mut address: SocketAddr, has_tls: bool) -> String {
+    if address.ip().is_unspecified() {
+        address.set_ip(std::net::Ipv4Addr::LOCALHOST.into());
+    }
+    let scheme = if has_tls { "https" } else { "http" };
+    format!("{scheme}://{address}/ui/")
 }
 
 fn listen(what: &'static str, bind: HostIp, port: Port) -> Result<Listeners, String> {

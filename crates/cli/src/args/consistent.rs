@@ -93,6 +93,23 @@ pub(crate) struct TxnArgs {
 }
 
 #[derive(Debug, Args)]
+pub(crate) struct HistoryArgs {
+    #[command(flatten)]
+    pub(crate) ask: Ask,
+    /// Key of the entry.
+    pub(crate) key: String,
+    /// Lists at most this many versions.
+    #[arg(long, value_name = "N", default_value_t = 20, value_parser = number::<usize, 1, { i64::MAX }>)]
+    pub(crate) limit: usize,
+    /// Lists only versions with a lower revision.
+    #[arg(long, value_name = "REVISION", value_parser = number::<u64, 1, { i64::MAX }>)]
+    pub(crate) before: Option<u64>,
+    /// Prints one JSON object per line.
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
+#[derive(Debug, Args)]
 pub(crate) struct CompactArgs {
     #[command(flatten)]
     pub(crate) ask: Ask,
@@ -117,7 +134,9 @@ pub(crate) enum LeaseCommand {
     /// Keeps renewing a lease until you stop this command.
     KeepAlive(KeepAliveArgs),
     /// Ends a lease, and deletes its entries.
-    Revoke(RevokeArgs),
+    Revoke(OneLeaseArgs),
+    /// Shows the remaining time and the first 100 keys of a lease, without renewing it.
+    Show(OneLeaseArgs),
     /// Lists the leases, in the order in which they expire.
     List(LeasesArgs),
 }
@@ -150,7 +169,7 @@ pub(crate) struct KeepAliveArgs {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct RevokeArgs {
+pub(crate) struct OneLeaseArgs {
     #[command(flatten)]
     pub(crate) ask: Ask,
     /// The id of the lease.

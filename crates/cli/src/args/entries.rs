@@ -106,6 +106,19 @@ pub(crate) struct ListArgs {
     /// Lists at most this many entries.
     #[arg(long, value_name = "N", value_parser = number::<usize, 0, { i64::MAX }>)]
     pub(crate) limit: Option<usize>,
+    /// Prints only the keys, one per line.
+    #[arg(long, conflicts_with = "rev")]
+    pub(crate) keys_only: bool,
+    /// Prints only keys, and one line for each group of keys that have this text after the prefix.
+    /// With "/", the groups are like folders.
+    #[arg(long, value_name = "TEXT", conflicts_with = "rev", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) separator: Option<String>,
+    /// Prints only the keys that contain this text, in upper or lower case.
+    #[arg(long, value_name = "TEXT", conflicts_with_all = ["rev", "separator"])]
+    pub(crate) contains: Option<String>,
+    /// Prints only the number of entries.
+    #[arg(long, conflicts_with_all = ["rev", "limit", "keys_only", "separator", "contains"])]
+    pub(crate) count: bool,
     #[command(flatten)]
     pub(crate) consistent: ReadConsistent,
     #[command(flatten)]

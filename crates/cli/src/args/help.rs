@@ -10,7 +10,15 @@ const GROUPS: &[(&str, &[&str])] = &[
     (
         "See the cluster",
         &[
-            "status", "members", "leader", "managers", "views", "why", "watch",
+            "status",
+            "members",
+            "leader",
+            "managers",
+            "endpoints",
+            "views",
+            "timeline",
+            "why",
+            "watch",
         ],
     ),
     (
@@ -26,7 +34,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ),
     (
         "Work with consistent entries (see also put --consistent)",
-        &["txn", "lease", "migrate", "compact"],
+        &["txn", "history", "lease", "migrate", "compact"],
     ),
     (
         "Operate the cluster",
@@ -79,6 +87,11 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("managers", &["dui managers", "dui managers demote ann"]),
     ("views", &["dui views --watch"]),
     ("why", &["dui why ann"]),
+    ("timeline", &["dui timeline"]),
+    (
+        "endpoints",
+        &["dui endpoints", "dui endpoints --role manager"],
+    ),
     (
         "watch",
         &[
@@ -109,7 +122,16 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         "delete",
         &["dui delete config/port", "dui delete --prefix config/"],
     ),
-    ("list", &["dui list config/"]),
+    (
+        "list",
+        &[
+            "dui list config/",
+            "dui list --separator /",
+            "dui list --consistent --contains port",
+            "dui list jobs/ --count",
+        ],
+    ),
+    ("history", &["dui history jobs/7"]),
     (
         "export",
         &["dui export >entries.jsonl", "dui export config/"],
@@ -121,6 +143,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         &[
             "dui lease grant 30s",
             "dui lease keep-alive 694d81417acd4754",
+            "dui lease show 694d81417acd4754",
         ],
     ),
     (

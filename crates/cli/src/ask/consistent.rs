@@ -209,7 +209,7 @@ impl<'a> Entries<'a> {
     }
 }
 
-fn unknown(key: &str) -> Failure {
+pub(super) fn unknown(key: &str) -> Failure {
     Failure::failed(format!(
         "there is no consistent entry '{key}': \"dui list --consistent\" shows them"
     ))

@@ -11,6 +11,7 @@ use tokio::time::timeout;
 
 use super::client::{client, open_input};
 use super::consistent;
+use super::key_list;
 use super::names::Names;
 use super::prefix;
 use super::size::{check_key, read_value};
@@ -90,6 +91,12 @@ pub(crate) async fn delete(args: DeleteArgs) -> Result<(), Failure> {
 /// Lists entries in pages.
 pub(crate) async fn list(args: ListArgs) -> Result<(), Failure> {
     let client = client(&args.ask)?;
+    if args.count {
+        return key_list::count(&client, &args).await;
+    }
+    if args.keys_only || args.separator.is_some() || args.contains.is_some() {
+        return key_list::list(&client, &args).await;
+    }
     if args.consistent.consistent {
         return consistent::list(&client, &args).await;
     }

@@ -1,4 +1,4 @@
-//! Lease: `dui lease` creates, renews, revokes and lists leases of consistent entries.
+//! Lease: `dui lease` creates, renews, revokes and shows leases of consistent entries.
 
 use std::time::Duration;
 
@@ -6,21 +6,23 @@ use dui_client::{Client, Error, Lease, LeaseList};
 use tokio::time::{Instant, sleep};
 
 use super::client::{client, client_of_any};
-use crate::args::{GrantArgs, KeepAliveArgs, LeaseCommand, LeasesArgs, RevokeArgs};
+use crate::args::{GrantArgs, KeepAliveArgs, LeaseCommand, LeasesArgs, OneLeaseArgs};
 use crate::failure::Failure;
 use crate::screen::Screen;
+use crate::table::Record;
 use crate::text::Text;
 use crate::time;
 
 /// How long to wait before retrying a lease renewal that failed with a temporary error.
 const RETRY: Duration = Duration::from_millis(500);
 
-/// Grants, renews, revokes or lists leases.
+/// Grants, renews, revokes or shows leases.
 pub(crate) async fn lease(command: LeaseCommand) -> Result<(), Failure> {
     match command {
         LeaseCommand::Grant(args) => grant(args).await,
         LeaseCommand::KeepAlive(args) => keep_alive(args).await,
         LeaseCommand::Revoke(args) => revoke(args).await,
+        LeaseCommand::Show(args) => show(args).await,
         LeaseCommand::List(args) => list(args).await,
     }
 }
@@ -56,7 +58,7 @@ async fn renewed(client: &Client, id: &str, ends: Instant) -> Result<Lease, Erro
     }
 }
 
-async fn revoke(args: RevokeArgs) -> Result<(), Failure> {
+async fn revoke(args: OneLeaseArgs) -> Result<(), Failure> {
     let revoked = client(&args.ask)?.revoke_lease(&args.id).await?;
     let text = || {
         Text::line(format!(
@@ -65,6 +67,23 @@ async fn revoke(args: RevokeArgs) -> Result<(), Failure> {
         ))
     };
     Screen::stdout().answer(args.json, &revoked, text)
+}
+
+async fn show(args: OneLeaseArgs) -> Result<(), Failure> {
+    let lease = client(&args.ask)?.lease(&args.id).await?;
+    let screen = Screen::stdout();
+    screen.answer(args.json, &lease, || {
+        let short = |ms| time::short(Duration::from_millis(ms));
+        let mut record = Record::default();
+        record.field("id", &lease.id);
+        record.field("ttl", short(lease.ttl_ms));
+        record.field("remaining", short(lease.remaining_ms));
+        record.field("keys", lease.key_count.to_string());
+        for key in &lease.keys {
+            record.field("key", key);
+        }
+        record.render(screen.layout())
+    })
 }
 
 async fn list(args: LeasesArgs) -> Result<(), Failure> {

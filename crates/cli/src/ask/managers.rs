@@ -1,6 +1,6 @@
 //! Managers: `dui managers` shows the managers, or sets which of them may vote.
 
-use dui_client::{Manager, ManagerList, Part};
+use dui_client::{LagList, Manager, ManagerList, Part};
 
 use super::client::client;
 use crate::args::{ManagersArgs, ManagersCommand, VoterArgs};
@@ -30,9 +30,15 @@ pub(crate) async fn managers(args: ManagersArgs) -> Result<(), Failure> {
         }
         None => {}
     }
-    let list = client(&args.ask)?.managers().await?;
+    let client = client(&args.ask)?;
+    let list = client.managers().await?;
     let screen = Screen::stdout();
-    screen.answer(args.json, &list, || table(&list, screen.layout()))
+    if args.json {
+        return Ok(screen.print(&Text::json(&list)?)?);
+    }
+    // A node of an older release does not know the lag. The other columns are still of use.
+    let lags = client.lag().await.unwrap_or_default();
+    Ok(screen.print(&table(&list, &lags, screen.layout()))?)
 }
 
 fn report(args: &VoterArgs, manager: &Manager, what: &str) -> Result<(), Failure> {
@@ -40,24 +46,24 @@ fn report(args: &VoterArgs, manager: &Manager, what: &str) -> Result<(), Failure
     Screen::stdout().answer(args.json, manager, text)
 }
 
-fn table(list: &ManagerList, layout: Layout) -> Text {
-    let mut table = Table::new(&["NAME", "ADDRESS", "STATE", "PART", "DISK", "MATCHED"]);
+fn table(list: &ManagerList, lags: &LagList, layout: Layout) -> Text {
+    let mut table = Table::new(&["NAME", "ADDRESS", "STATE", "PART", "DISK", "MATCHED", "LAG"]);
+    let number = |it: Option<u64>| it.map_or("-".into(), |it| it.to_string());
     for manager in &list.managers {
         let durable = match manager.durable {
             Some(true) => "yes",
             Some(false) => "no",
             None => "-",
         };
-        let matched = manager.matched;
+        let lag = lags.managers.iter().find(|it| it.id == manager.id);
         table.row(vec![
             manager.name.as_str().into(),
             manager.address.as_str().into(),
             manager.state.as_str().into(),
             Cell::painted(manager.part.as_str(), paint(manager.part)),
             durable.into(),
-            matched
-                .map_or_else(|| "-".into(), |at| at.to_string())
-                .into(),
+            number(manager.matched).into(),
+            number(lag.and_then(|it| it.lag)).into(),
         ]);
     }
     let mut text = table.render(layout);
@@ -104,10 +110,10 @@ mod tests {
             changing: true,
         };
         assert_eq!(
-            table(&list, pipe(80)).as_str(),
-            "NAME  ADDRESS         STATE  PART     DISK  MATCHED\n\
-             ann   127.0.0.1:7781  alive  leader   yes   40\n\
-             bo    127.0.0.1:7781  alive  standby  -     -\n\
+            table(&list, &LagList::default(), pipe(80)).as_str(),
+            "NAME  ADDRESS         STATE  PART     DISK  MATCHED  LAG\n\
+             ann   127.0.0.1:7781  alive  leader   yes   40       -\n\
+             bo    127.0.0.1:7781  alive  standby  -     -        -\n\
              \n\
              the managers that vote are being changed\n"
         );

@@ -188,6 +188,7 @@ impl Cluster {
         let mut running = self.children.iter().filter(|child| !child.gone());
         let (ask, kill) = (running.clone().next(), running.next_back());
         if let Some(ready) = ask.and_then(|child| child.ready.as_ref()) {
+            add(format!("open   {}/ui/  # the dashboard", ready.client));
             add(format!("ask    {dui} members --addr {}", ready.client));
         }
         if let Some((child, ready)) = kill.and_then(|child| Some((child, child.ready.as_ref()?))) {

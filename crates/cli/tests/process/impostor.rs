@@ -87,6 +87,13 @@ fn told(method: &str, path: &str) -> Value {
             "answers": [{"id": HOSTILE, "name": HOSTILE, "after_ms": 1.5, "payload": HOSTILE}],
             "silent": [silent()],
         }),
+        (_, ["timeline"]) => json!({"events": [{
+            "sequence": 1, "at": HOSTILE, "kind": HOSTILE, "id": HOSTILE, "name": HOSTILE,
+            "detail": HOSTILE,
+        }]}),
+        (_, ["endpoints"]) => {
+            json!({"endpoints": [{"id": HOSTILE, "name": HOSTILE, "url": HOSTILE}]})
+        }
         (_, ["leader"]) => leader(),
         (_, ["managers"]) => json!({
             "managers": vec![manager(); MEMBERS], "cluster_id": HOSTILE, "changing": true,
@@ -120,12 +127,22 @@ fn told(method: &str, path: &str) -> Value {
         }),
         ("GET", ["consistent", ..]) => agreed(),
         (_, ["consistent", ..]) => json!({"key": HOSTILE, "revision": 1, "previous": agreed()}),
+        (_, ["shared:keys" | "consistent:keys"]) => {
+            json!({"keys": [HOSTILE], "prefixes": [HOSTILE], "cursor": null})
+        }
+        (_, ["shared:count"]) => json!({"count": 1}),
+        (_, ["consistent:versions"]) => {
+            json!({"versions": [agreed()], "more": false, "compacted": true})
+        }
         (_, ["consistent:txn"]) => json!({
             "succeeded": false, "revision": 1,
             "results": [{"deleted": 1}, {"entries": [agreed()], "more": true}],
         }),
         (_, ["consistent:compact"]) | ("DELETE", ["leases", _]) => json!({"revision": 1}),
         ("GET", ["leases"]) => json!({"leases": vec![HOSTILE; MEMBERS]}),
+        ("GET", ["leases", _]) => json!({
+            "id": HOSTILE, "ttl_ms": 9_000, "remaining_ms": 1, "keys": [HOSTILE], "key_count": 1,
+        }),
         (_, ["leases", ..]) => json!({"id": HOSTILE, "ttl_ms": 9_000}),
         ("GET", ["locks"]) => json!({"locks": vec![queue(); MEMBERS]}),
         ("GET", ["elections"]) => json!({"elections": vec![queue(); MEMBERS]}),

@@ -8,6 +8,7 @@
 mod asking;
 mod backups;
 mod bench;
+mod browsing;
 mod cluster;
 mod completing;
 mod config;

@@ -82,6 +82,8 @@ fn three_nodes_find_each_other_one_is_killed_and_the_rest_leave() {
 #[test]
 fn a_command_that_it_suggests_works_without_dui_in_the_path() {
     let mut up = Up::start("1");
+    let open = up.shows("open   http://127.0.0.1:");
+    assert!(open.contains("/ui/"), "{open}");
     let ask = up.shows("ask    ");
     let mut words = ask["ask    ".len()..].split(' ');
     let answer = Command::new(words.next().unwrap())
