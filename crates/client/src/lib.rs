@@ -36,6 +36,7 @@ mod instance;
 mod keeper;
 mod key_page;
 mod keys;
+mod lag;
 mod lane;
 mod leader;
 mod lease;
@@ -90,12 +91,13 @@ pub use key_page::{KeyCount, KeyPage, KeyQuery};
 pub use keys::{
     AllKeys, KeyList, KeyUse, ManagersKeyList, ManagersKeyUse, MemberKeys, MemberManagersKeys,
 };
+pub use lag::{LagList, ManagerLag};
 pub use lane::{Lane, Prepared};
 pub use leader::{Leader, LeaderState};
 pub use lease::{Lease, LeaseDetails, LeaseList};
 pub use lock::{Leadership, Lock, LockOptions, Observe};
 pub use lock_queue::{ElectionList, HeldLock, LockList, LockPlace, LockQueue};
-pub use manager::{LagList, Manager, ManagerLag, ManagerList, Part};
+pub use manager::{Manager, ManagerList, Part};
 pub use member::{
     Forgotten, LeaveOutcome, Member, MemberList, MemberState, Role, SelfInfo, UnknownState, Why,
     WhyEntry,

@@ -25,6 +25,7 @@ use crate::rpc::{RpcClient, Tunnels};
 use crate::shared::{SharedWrite, WriteRequest, WriteResult};
 use crate::storage::small_files::SmallFiles;
 use crate::streams::Security;
+use crate::timeline::TimelineEvent;
 use crate::timings::Timings;
 
 /// How many keys one call of [`Handle::count_shared`] counts.
@@ -151,6 +152,12 @@ impl Handle {
     /// [`HandleError::Stopped`].
     pub async fn events(&self) -> Result<Vec<UserEvent>, HandleError> {
         self.core.ask(|peer, _| peer.events()).await
+    }
+
+    /// The last 512 changes of the members and of the leader that this node has seen since its
+    /// start, oldest first.
+    pub fn timeline(&self) -> Vec<TimelineEvent> {
+        self.history.timeline().events()
     }
 
     /// The node's statistics counters. They count from the start of the node.

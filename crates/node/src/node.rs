@@ -316,7 +316,7 @@ impl Node {
             rpc_server.open(Arc::new(HealthService { node, rest }));
             tokio::spawn(service::serve(handle.service(), rpc_server.links()));
             tokio::spawn(health::watch(handle.clone()));
-            tokio::spawn(crate::timeline::follow_leader(handle.clone()));
+            tokio::spawn(crate::managers::follow_leader(handle.clone()));
         }
         Ok(Node {
             member,

@@ -8,8 +8,6 @@ use std::collections::{BTreeSet, VecDeque};
 use dui_core::{Event, Member, NodeId, Role};
 
 use crate::clock;
-use crate::handle::Handle;
-use crate::history::NodeEvent;
 use crate::managers::LeaderStatus;
 
 /// How many events the timeline keeps.
@@ -42,15 +40,11 @@ pub(crate) struct Timeline {
     leader_read_at: u64,
 }
 
-impl Handle {
-    /// The last 512 changes of the members and of the leader that this node has seen since its
-    /// start, oldest first.
-    pub fn timeline(&self) -> Vec<TimelineEvent> {
-        self.history.timeline().events.iter().cloned().collect()
-    }
-}
-
 impl Timeline {
+    pub(crate) fn events(&self) -> Vec<TimelineEvent> {
+        self.events.iter().cloned().collect()
+    }
+
     /// Notes an event of the core, if it is about a member.
     pub(crate) fn note(&mut self, event: &Event) {
         let (kind, member) = match event {
@@ -105,27 +99,6 @@ impl Timeline {
             member: member.map(|it| (it.id, it.name.to_string())),
             detail,
         });
-    }
-}
-
-/// Reads the leader after each event that can change it, because [`Handle::leader`] notes what it
-/// finds. A timeout has no event; the health check reads the leader every second.
-pub(crate) async fn follow_leader(node: Handle) {
-    let mut events = node.subscribe_to(|event| match event {
-        NodeEvent::Core(
-            Event::MemberAlive(member)
-            | Event::MemberFailed(member)
-            | Event::MemberLeft(member)
-            | Event::MemberForgotten { member, .. },
-        ) => member.role == Role::Manager,
-        NodeEvent::Core(Event::LeaderNews(_)) | NodeEvent::Reset => true,
-        _ => false,
-    });
-    while node.leader().await.is_ok() {
-        tokio::select! {
-            _ = events.next_event() => {}
-            () = node.core.stopped() => return,
-        }
     }
 }
 

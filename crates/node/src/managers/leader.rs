@@ -4,7 +4,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use dui_core::{Member, MemberState, NodeId};
+use dui_core::{Event, Member, MemberState, NodeId, Role};
 use dui_managers::ids::ClusterId;
 use dui_managers::manager::{NotDone, Reply};
 use dui_managers::rpc::{Operation, Request, Response};
@@ -14,6 +14,7 @@ use super::serving::check_move;
 use super::state::{GroupInfo, LeaderState, LeaderStatus, ManagerRequest, Views, lock};
 use crate::event_loop::core_handle::HandleError;
 use crate::handle::Handle;
+use crate::history::NodeEvent;
 
 /// The longest time to wait for the leader's answer to an operator's request.
 const OPERATE_MAX: Duration = Duration::from_secs(10);
@@ -140,6 +141,27 @@ impl Handle {
         };
         let bytes = calls.call(to, Lane::Log, call.encode(), OPERATE_MAX).await;
         Response::decode(&bytes.map_err(no_answer)?).map_err(no_answer)
+    }
+}
+
+/// Reads the leader after each event that can change it, because [`Handle::leader`] notes what it
+/// finds. A timeout has no event; the health check reads the leader every second.
+pub(crate) async fn follow_leader(node: Handle) {
+    let mut events = node.subscribe_to(|event| match event {
+        NodeEvent::Core(
+            Event::MemberAlive(member)
+            | Event::MemberFailed(member)
+            | Event::MemberLeft(member)
+            | Event::MemberForgotten { member, .. },
+        ) => member.role == Role::Manager,
+        NodeEvent::Core(Event::LeaderNews(_)) | NodeEvent::Reset => true,
+        _ => false,
+    });
+    while node.leader().await.is_ok() {
+        tokio::select! {
+            _ = events.next_event() => {}
+            () = node.core.stopped() => return,
+        }
     }
 }
 

@@ -20,6 +20,7 @@ mod view_history;
 
 pub use dui_managers::manager::NotDone;
 
+pub(crate) use leader::follow_leader;
 pub(crate) use raft_service::RaftService;
 pub use recover::Recovered;
 pub(crate) use runner::Runner;
