@@ -7,9 +7,8 @@
 
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::header::{LOCATION, VARY};
-use axum::http::{HeaderMap, Method, StatusCode, Uri};
-use axum::response::{IntoResponse, Response};
+use axum::http::{Method, Uri};
+use axum::response::Response;
 use axum::routing::{MethodRouter, delete, get, post, put};
 use dui_client::Code;
 use dui_kv::Limits;
@@ -238,14 +237,8 @@ pub fn health_router(app: App) -> Router {
         Always,
     )
 )]
-async fn root(headers: HeaderMap) -> Response {
-    let vary = [(VARY, "accept")];
-    if ui::wants_page(&headers) {
-        // The location is relative, so it also works behind a proxy that adds a path.
-        return (StatusCode::FOUND, vary, [(LOCATION, "ui/")]).into_response();
-    }
-    let text = "This is a dui node. /ui/ is its dashboard, /openapi.json describes its API, /v1/members lists its cluster.\n";
-    (vary, text).into_response()
+async fn root() -> &'static str {
+    "This is a dui node. /ui/ is its dashboard, /openapi.json describes its API, /v1/members lists its cluster.\n"
 }
 
 /// This OpenAPI document.

@@ -6,10 +6,11 @@
 use axum::Router;
 use axum::extract::Request;
 use axum::http::header::{
-    CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
+    ACCEPT, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, LOCATION, REFERRER_POLICY, VARY,
+    X_CONTENT_TYPE_OPTIONS,
 };
-use axum::http::{HeaderMap, Uri, header};
-use axum::response::{IntoResponse, Redirect, Response};
+use axum::http::{HeaderValue, StatusCode, Uri};
+use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use dui_client::Code;
 
@@ -36,24 +37,30 @@ const FILES: &[(&str, &str)] = files! {
 };
 
 pub(crate) fn routes<S: Clone + Send + Sync + 'static>() -> Router<S> {
-    // Locations are relative, so that a proxy can serve the node under a prefix.
     Router::new()
-        .route("/ui", get(async || Redirect::temporary("ui/")))
+        .route("/ui", get(async || redirect()))
         .route("/ui/", get(file))
         .route("/ui/{*name}", get(file))
 }
 
-/// Whether a browser has asked for a page.
-pub(crate) fn wants_page(headers: &HeaderMap) -> bool {
-    let mut accepted = headers.get_all(header::ACCEPT).iter();
-    accepted.any(|it| it.to_str().is_ok_and(|text| text.contains("text/html")))
+/// The location is relative, so that a proxy can serve the node under a path.
+pub(crate) fn redirect() -> Response {
+    (StatusCode::FOUND, [(LOCATION, "ui/"), (VARY, "accept")]).into_response()
+}
+
+/// Whether a browser asks for `/`.
+pub(crate) fn is_browser_at_root(request: &Request) -> bool {
+    let is_page = |it: &HeaderValue| it.to_str().is_ok_and(|text| text.contains("text/html"));
+    request.uri().path() == "/"
+        && request.method().is_safe()
+        && request.headers().get_all(ACCEPT).iter().any(is_page)
 }
 
 /// Whether a request needs no token, because it only leads a browser to the login.
 pub(crate) fn is_open(request: &Request) -> bool {
     let path = request.uri().path();
-    let leads_to_page = path == "/ui" || path == "/" && wants_page(request.headers());
-    request.method().is_safe() && (leads_to_page || path.starts_with("/ui/"))
+    let is_file = path == "/ui" || path.starts_with("/ui/");
+    is_file && request.method().is_safe() || is_browser_at_root(request)
 }
 
 async fn file(uri: Uri) -> Result<Response, Refusal> {

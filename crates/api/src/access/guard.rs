@@ -175,6 +175,8 @@ impl Checked {
                     Some(call) if call.is_grpc() => Box::pin(etcd::handle(&app, call, request))
                         .await
                         .unwrap_or_else(IntoResponse::into_response),
+                    // The route of `/` needs a role, and a browser has none before its login.
+                    None if ui::is_browser_at_root(&request) => ui::redirect(),
                     _ => router.call(request).await?,
                 };
                 in_flight.answered(response, reads)
