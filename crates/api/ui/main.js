@@ -46,7 +46,8 @@ function page() {
   return h("div.frame", {},
     button("Skip to the content", () => element("main").focus(), {class: "skip"}),
     h("aside", {}, brand(), navigation(at), h("footer", {}, isAdmitted && account(), themeSwitch())),
-    h("main", {tabindex: -1}, banner(), h("div.view", {key: at.view, class: trouble && "old"}, content)));
+    h("main", {tabindex: -1},
+      banner() || leaderless(at), h("div.view", {key: at.view, class: trouble && "old"}, content)));
 }
 
 function brand() {
@@ -94,6 +95,16 @@ function banner() {
     })));
 }
 
+/**
+ * A request for the managers' data waits for seconds before it fails. This says at once that the data may be old.
+ * @param {Route} at
+ */
+function leaderless({view, tab}) {
+  const needsLeader = view === "locks" || (view === "entries" && tab !== "shared");
+  return needsLeader && cluster.leader && cluster.leader.state !== "led" && h("div.notice.warn.banner", {role: "alert"},
+    h("p", {}, "There is no leader, so this view is not current. ", h("a", {href: link("overview")}, "See why.")));
+}
+
 /** @param {string} selector */
 const element = selector => /** @type {HTMLElement} */ (document.querySelector(selector));
 
@@ -108,6 +119,9 @@ document.addEventListener("keydown", event => {
     element(".filter").focus();
   }
 });
-addEventListener("hashchange", redraw);
+addEventListener("hashchange", ({oldURL, newURL}) => {
+  if (oldURL.split("?")[0] !== newURL.split("?")[0]) scrollTo(0, 0);
+  redraw();
+});
 document.documentElement.dataset.theme = localStorage.getItem(THEME) || "";
 drawWith(() => patch(element("#page"), page()));

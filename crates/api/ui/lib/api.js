@@ -70,8 +70,9 @@ async function send(method, path, {signal, headers, bytes, json}) {
   if (response.ok || response.status === 304) return response;
   // Etcd's routes call the detail `message`. A proxy's error is no JSON at all.
   const told = await response.json().catch(() => ({}));
-  const detail = told.detail || told.message || `the answer has the status ${response.status}`;
-  throw new Problem(response.status, String(told.code), detail);
+  const detail = told.code === "no_leader" ? "there is no leader" :
+    told.detail || told.message || `the answer has the status ${response.status}`;
+  throw new Problem(response.status, String(told.code), detail.replace(/^etcdserver: /, ""));
 }
 
 /**
@@ -86,6 +87,7 @@ export async function request(method, path, options = {}) {
   const abort = () => control.abort();
   const timer = setTimeout(abort, options.timeoutMs || TIMEOUT_MS);
   if (options.signal) options.signal.addEventListener("abort", abort);
+  if (options.signal && options.signal.aborted) abort();
   try {
     const response = await send(method, path, {...options, signal: control.signal});
     const text = await response.text();

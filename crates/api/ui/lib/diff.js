@@ -2,6 +2,8 @@
 
 /** Above this many pairs of lines, the changed part counts as replaced whole. */
 const PAIRS_MAX = 4e6;
+/** A long line is compared in pieces, so that a change near its end is shown too. */
+const PIECE = /[^]{1,500}/gu;
 /** Unchanged lines before and after a change. */
 const CONTEXT = 3;
 
@@ -14,7 +16,7 @@ const CONTEXT = 3;
  */
 export function diff(before, after) {
   if (before === after) return [];
-  const [a, b] = [before, after].map(text => (text ? text.split("\n") : []));
+  const [a, b] = [before, after].map(text => (text ? text.split("\n").flatMap(it => it.match(PIECE) || [""]) : []));
   const shorter = Math.min(a.length, b.length);
   let [head, tail] = [0, 0];
   while (head < shorter && a[head] === b[head]) head++;

@@ -85,7 +85,7 @@ function update(element, tag) {
     const value = tag.attributes[name];
     if (value === old[name] || name === "key" || name === "autofocus") continue;
     if (name.startsWith("on")) Reflect.set(element, name, value || null);
-    else if (name === "value") Reflect.set(element, name, value);
+    else if (name === "value") Reflect.get(element, name) === value || Reflect.set(element, name, value);
     else if (value === null || value === undefined || value === false) element.removeAttribute(name);
     else element.setAttribute(name, value === true ? "" : String(value));
   }

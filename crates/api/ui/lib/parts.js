@@ -47,7 +47,8 @@ export function card(title, tools, ...body) {
  */
 export function split(list, details, style = "") {
   const classes = `${style} ${details ? "open" : ""}`;
-  return h("div.split", {class: classes}, h("div.list", {}, list), details && h("div.details", {}, details));
+  return h("div.split", {class: classes},
+    h("div.list", {}, list), details && h("div.details", {tabindex: -1}, details));
 }
 
 /**

@@ -124,4 +124,10 @@ export function dashboards(member) {
   });
 }
 
-document.addEventListener("visibilitychange", () => document.hidden && stream.abort());
+document.addEventListener("visibilitychange", () => {
+  if (!document.hidden) return;
+  // When the tab returns, it claims no leader and no health until the new stream has spoken.
+  cluster.leader = null;
+  stream.abort();
+  redraw();
+});

@@ -10,6 +10,15 @@ import {follow, refresh} from "../lib/live.js";
  */
 const pathOf = (kind, key, more = {}) => withQuery(`/v1/${kind}`, {key, ...more});
 
+/**
+ * Whether the nodes keep their tags or instances under this key, or under some keys with this prefix.
+ * @param {Kind} kind
+ * @param {string} key
+ */
+export function isOfNodes(kind, key, isPrefix = false) {
+  return kind === "shared" && (key.startsWith("dui/") || (isPrefix && "dui/".startsWith(key)));
+}
+
 /** @param {Entry} entry */
 export const etagOf = entry => `"${"revision" in entry ? entry.revision : entry.version}"`;
 
@@ -67,9 +76,11 @@ export async function replace(kind, key, bytes, base) {
 /**
  * @param {Kind} kind
  * @param {Entry} entry
- * @returns {Promise<boolean>} False if a consistent entry has changed. Then it is not deleted.
+ * @returns {Promise<boolean>} False if the entry has changed. Then it is not deleted.
  */
-export function remove(kind, entry) {
+export async function remove(kind, entry) {
+  const now = kind === "shared" ? await read(kind, entry.key) : entry;
+  if (!now || etagOf(now) !== etagOf(entry)) return false;
   const headers = kind === "consistent" ? unchanged(entry) : {};
   return conditional(request("DELETE", pathOf(kind, entry.key), {headers}));
 }

@@ -7,6 +7,7 @@ import {count, visible} from "../lib/format.js";
 import {poll} from "../lib/live.js";
 import {button, card, closer, facts, filter, heading, loaded, note, split, tabs} from "../lib/parts.js";
 import {here, link} from "../lib/route.js";
+import {isOfNodes} from "../state/entries.js";
 import {mayReadAll, mayWriteAll, mayWriteAny, readable} from "../state/rights.js";
 import {creation} from "./editor.js";
 import {entry} from "./entry.js";
@@ -61,8 +62,9 @@ function total(kind) {
  */
 function folder(kind, prefix) {
   const remove = () => removeAll(kind, prefix).catch(complain);
+  const isDeletable = mayWriteAll(prefix) && mayReadAll(prefix) && !isOfNodes(kind, prefix, true);
   const tools = [
-    mayWriteAll(prefix) && mayReadAll(prefix) && button("Delete all…", remove, {class: "danger"}),
+    isDeletable && button("Delete all…", remove, {class: "danger"}),
     closer(here({prefix: ""})),
   ];
   return card(h("code", {}, visible(prefix)), tools,

@@ -9,9 +9,9 @@ import {button, card, closer, facts, loaded, note} from "../lib/parts.js";
 import {here, link} from "../lib/route.js";
 import {decode} from "../lib/value.js";
 import {nameOf} from "../state/cluster.js";
-import {followEntry} from "../state/entries.js";
+import {followEntry, isOfNodes} from "../state/entries.js";
 import {mayWrite} from "../state/rights.js";
-import {edit, editor} from "./editor.js";
+import {EDIT_BYTES_MAX, edit, editor} from "./editor.js";
 import {removeOne} from "./removal.js";
 import {changes, valueView} from "./value.js";
 
@@ -25,14 +25,17 @@ export function entry(kind, key) {
   const live = followEntry(kind, key);
   const {value} = live;
   const editing = editor(kind, key, value);
-  const tools = value && !editing && mayWrite(key) && [
-    button("Edit", () => edit(kind, value)),
+  const isWritable = mayWrite(key) && !isOfNodes(kind, key);
+  const isLarge = value && decode(value).bytes.length > EDIT_BYTES_MAX;
+  const hint = isWritable && isLarge && note("To change a value of this size, use ", h("code", {}, "dui put --file"));
+  const tools = value && !editing && isWritable && [
+    !isLarge && button("Edit", () => edit(kind, value)),
     button("Delete…", () => removeOne(kind, value).catch(complain), {class: "danger"}),
   ];
   const missing = key.includes("\ufffd") ? "Read a key that is not UTF-8 with etcdctl." : "There is no such entry.";
   return [
     card(h("code", {}, visible(key)), [tools, closer(here({key: ""}))],
-      editing || loaded(live, it => (it ? [about(it), valueView(key, it)] : note(missing)))),
+      editing || loaded(live, it => (it ? [about(it), valueView(key, it), hint] : note(missing)))),
     value && "revision" in value && history(value),
   ];
 }
@@ -55,15 +58,15 @@ function about(it) {
 }
 
 /** @param {ConsistentEntry} newest */
-function history({key, revision, version}) {
+function history({key, revision, version, create_revision}) {
   if (version === 1) return card("History", null, note("This is the first version of the key."));
   /** @type {{befores: number[], chosen: number, newest: number}} */
-  const state = local(`history ${key}`, {befores: [], chosen: 0, newest: 0});
+  const state = local(`history ${create_revision} ${key}`, {befores: [], chosen: 0, newest: 0});
   state.newest = revision;
   const before = state.befores[state.befores.length - 1];
   const path = withQuery("/v1/consistent:versions", {key, limit: VERSIONS + 1, before});
   /** @type {Live<Versions>} */
-  const live = follow(path, async (publish, signal, {value}) => {
+  const live = follow(`${path} ${create_revision}`, async (publish, signal, {value}) => {
     // Versions never change, so only a new one is worth a request.
     if (!value || (!before && value.versions[0].revision < state.newest)) publish(await get(path, signal));
     return 300;
@@ -71,7 +74,7 @@ function history({key, revision, version}) {
   return card("History", null, loaded(live, ({versions, more, compacted}) => {
     // The last version of a page is there to be compared with. The next page begins with it.
     const listed = more && versions.length > 1 ? versions.slice(0, -1) : versions;
-    if (!listed.length) return note("These versions are compacted.");
+    if (!listed.length) return note("These versions are compacted. ", button("Newer", () => state.befores.pop()));
     const index = Math.max(0, listed.findIndex(it => it.revision === state.chosen));
     const [chosen, older] = [versions[index], versions[index + 1]];
     return [

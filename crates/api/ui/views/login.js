@@ -28,7 +28,7 @@ export function login(at) {
     } catch (error) {
       setToken(null);
       if (!(error instanceof Problem)) throw error;
-      Object.assign(state, {isBusy: false, error: sentence(error.message.replace(/^etcdserver: /, ""))});
+      Object.assign(state, {isBusy: false, error: sentence(error.message)});
       redraw();
     }
   };

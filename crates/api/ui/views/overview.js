@@ -42,7 +42,7 @@ function verdict(health) {
   const issues = [...leaderIssues(health.value), ...conditions(health.value), ...memberIssues(health.value)];
   issues.sort((a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity));
   const problems = issues.filter(issue => issue.severity !== "info");
-  const isUnknown = !health.value || health.error || cluster.trouble;
+  const isUnknown = !health.value || !cluster.leader || health.error || cluster.trouble;
   const [tone, title] =
     problems.length ? [problems[0].severity === "critical" ? "bad" : "warn", count(problems.length, "problem")] :
     isUnknown ? ["idle", health.error || cluster.trouble ? "The health is unknown" : "Asking the voters…"] :
@@ -72,14 +72,20 @@ function conditions(report) {
 }
 
 /**
+ * @param {HealthReport | undefined} report
+ * @param {string[]} names
+ */
+const has = (report, ...names) => report && report.conditions.some(it => names.includes(it.name));
+
+/**
  * The health model waits before it reports a missing leader. The page shows it at once.
  * @param {HealthReport | undefined} report
  * @returns {Issue[]}
  */
 function leaderIssues(report) {
   const {leader} = cluster;
-  if (!leader || leader.state === "led" || (report && report.conditions.some(it => it.name === "no_leader"))) return [];
-  const cause = sentence(leader.why || "the managers are electing one");
+  if (!leader || leader.state === "led" || has(report, "no_leader", "no_quorum")) return [];
+  const cause = "Consistent entries and locks wait for one. Members, services and shared entries still work.";
   return [{severity: "critical", title: "There is no leader", where: "", cause, remedy: null}];
 }
 
@@ -90,7 +96,7 @@ function leaderIssues(report) {
  */
 function memberIssues(report) {
   const raft = parts();
-  const hasVoters = report && report.conditions.some(it => it.name === "voter_down");
+  const hasVoters = has(report, "voter_down", "no_quorum");
   const failed = [...cluster.members.values()]
     .filter(({id, state}) => state === "failed" && !(hasVoters && raft.get(id) === "voter"));
   if (!failed.length) return [];
@@ -120,7 +126,7 @@ function leaderTile() {
   if (leader.id) {
     return tile("Leader", h("a", {href: link("members", {id: leader.id})}, leader.name), `term ${leader.term}`);
   }
-  return tile("Leader", "None", leader.state === "unformed" ? "no cluster yet" : "the voters are electing", "bad");
+  return tile("Leader", "None", leader.state === "unformed" ? "no cluster yet" : "an election needs a majority", "bad");
 }
 
 function quorumTile() {

@@ -45,6 +45,10 @@ export async function removeAll(kind, prefix) {
     if (!await confirm(now, change, "All keys that begin with ", h("code", {}, visible(prefix)))) return;
     agreed = now;
   }
+  if (!agreed) {
+    tell("good", "There are no such keys.");
+    return;
+  }
   try {
     const {deleted, refusal} = await (kind === "shared" ? removeShared(prefix, agreed) : removeConsistent(prefix));
     tell(refusal ? "bad" : "good", `Deleted ${count(deleted, "key")}.${refusal && ` Others remain: ${refusal}`}`);

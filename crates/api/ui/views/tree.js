@@ -3,14 +3,14 @@
 import {get, withQuery} from "../lib/api.js";
 import {h} from "../lib/dom.js";
 import {count, visible} from "../lib/format.js";
-import {follow, local, poll, redraw} from "../lib/live.js";
+import {follow, local, poll, redraw, refresh} from "../lib/live.js";
 import {button, empty, loaded, note} from "../lib/parts.js";
 import {here} from "../lib/route.js";
 import {mayReadAll, readable} from "../state/rights.js";
 
 const PAGE = 100;
-/** A search asks the node so often before it waits for the user. The node scans a part of the keys each time. */
-const SCANS_MAX = 20;
+/** Each open folder polls, so a selection opens only so many. */
+const REVEALED_MAX = 12;
 const TYPING_MS = 200;
 
 /** @typedef {{kind: Kind, selected: string, open: Set<string>}} Tree */
@@ -24,9 +24,8 @@ export function tree(kind, selected) {
   const roots = readable();
   if (state.revealed !== selected) {
     state.revealed = selected;
-    for (let at = selected.indexOf("/"); at >= 0; at = selected.indexOf("/", at + 1)) {
-      state.open.add(selected.slice(0, at + 1));
-    }
+    const names = selected.split("/").slice(0, -1).slice(0, REVEALED_MAX);
+    names.forEach((_, depth) => state.open.add(`${names.slice(0, depth + 1).join("/")}/`));
   }
   /** @type {Tree} */
   const all = {kind, selected, open: state.open};
@@ -45,9 +44,14 @@ function folder(all, prefix) {
   /** @type {Live<KeyList>} */
   const live = poll(withQuery(`/v1/${all.kind}:keys`, {prefix, separator: "/", limit: PAGE, cursor}), 3000);
   return loaded(live, list => {
-    if (list.keys.length || list.prefixes.length || cursor) return [rows(all, prefix, list), pager(cursors, list)];
+    // The nodes keep their tags and their instances below `dui/`.
+    const isEmpty = !cursor && !list.keys.length && list.prefixes.every(it => it === "dui/");
     const filling = `dui put app/greeting hello${all.kind === "consistent" ? " --consistent" : ""}`;
-    return prefix ? note("No keys") : empty(`No ${all.kind} entries yet`, "Write the first one:", filling);
+    return [
+      rows(all, prefix, list),
+      pager(cursors, list),
+      isEmpty && (prefix ? note("No keys") : empty(`No ${all.kind} entries of yours`, "Write the first one:", filling)),
+    ];
   });
 }
 
@@ -90,11 +94,11 @@ function leaf(key, text, selected, prefix) {
  * @param {string[]} cursors Of the pages after the first, up to the present one.
  * @param {KeyList} list
  */
-function pager(cursors, {cursor}, next = "Next") {
+function pager(cursors, {cursor}) {
   return (cursor || cursors.length > 0) && h("div.pager", {},
     h("span", {}, `Page ${cursors.length + 1}`),
     button("Previous", () => cursors.pop(), {disabled: !cursors.length}),
-    button(next, () => cursor && cursors.push(cursor), {disabled: !cursor, key: "next"}));
+    button("Next", () => cursor && cursors.push(cursor), {disabled: !cursor}));
 }
 
 /**
@@ -113,14 +117,20 @@ export function search(kind, prefix, contains, selected) {
     const cursors = local(`cursors ${path}`, []);
     return loaded(scan(path, cursors[cursors.length - 1]), list => [
       h("ul", {}, list.keys.map(key => leaf(key, key, selected, prefix))),
-      note(count(list.keys.length, "match", "matches"), scopes.length > 1 && ` in ${visible(scope)}`,
-        list.cursor && " so far. Select a folder to search only there."),
-      pager(cursors, list, "Search on"),
+      isScanning(list) ? note("Searching… Select a folder to search only there.") : [
+        note(count(list.keys.length, "match", "matches"), scopes.length > 1 && ` in ${visible(scope)}`, " ",
+          button("Search again", () => refresh(path), {class: "quiet"})),
+        pager(cursors, list),
+      ],
     ]);
   }));
 }
 
+/** @param {KeyList} found */
+const isScanning = found => found.cursor !== null && found.keys.length < PAGE;
+
 /**
+ * The node scans a part of the keys for each request. This goes on until a page is full.
  * @param {string} path
  * @param {string | undefined} from
  * @returns {Live<KeyList>}
@@ -130,14 +140,13 @@ function scan(path, from) {
     await new Promise(resolve => setTimeout(resolve, TYPING_MS));
     /** @type {KeyList} */
     const found = {keys: [], prefixes: [], cursor: from || null};
-    for (let scans = 0; scans < SCANS_MAX && found.keys.length < PAGE && !signal.aborted; scans++) {
+    do {
       const list = await get(found.cursor ? `${path}&cursor=${encodeURIComponent(found.cursor)}` : path, signal);
       found.keys.push(...list.keys);
       found.cursor = list.cursor;
-      if (!list.cursor) break;
-    }
-    publish(found);
-    // A search is costly, so only a change by this page repeats it soon.
+      publish(found);
+    } while (isScanning(found));
+    // A search is costly, so only the user, or a change by this page, repeats it soon.
     return 3600e3;
   });
 }

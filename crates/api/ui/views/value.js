@@ -12,7 +12,6 @@ const HEX_BYTES_MAX = 16 * 1024;
 /** JSON with more tokens has no colours. */
 const TOKENS_MAX = 5000;
 const DIFF_LINES_MAX = 1000;
-const DIFF_LINE_CHARS_MAX = 4000;
 
 /**
  * @param {string} name Also the name of the downloaded file.
@@ -65,8 +64,7 @@ export function changes(before, after) {
   const lines = indented.length ? indented : diff(before.value || "", after.value || "");
   const content = !lines.length ? note("The values are equal.") : [
     h("pre.value.diff", {tabindex: 0}, lines.slice(0, DIFF_LINES_MAX).map(({kind, text}) => {
-      const shown = text.length > DIFF_LINE_CHARS_MAX ? `${text.slice(0, DIFF_LINE_CHARS_MAX)}…` : text;
-      return h(kind === "added" ? "ins" : kind === "removed" ? "del" : "span", {class: kind}, shown);
+      return h(kind === "added" ? "ins" : kind === "removed" ? "del" : "span", {class: kind}, text);
     })),
     lines.length > DIFF_LINES_MAX && note(`${count(lines.length - DIFF_LINES_MAX, "more line")} not shown.`),
   ];
