@@ -17,7 +17,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := run
 .PHONY: run check test install fuzz fmt clippy deny unit nodes binary network go python docker docs tools static image image-files deb tarball dist manifests stripped deploy-test docs-site pages \
-	mistakes loopback beside-unit beside-stories copies lint harness checker compat soak bench results
+	mistakes loopback beside-unit beside-stories copies copies-ui ui lint harness checker compat soak bench results
 
 FUZZ_SECONDS ?= 60
 # This machine has the processor x86_64 or aarch64. The binary is built for it.
@@ -43,7 +43,7 @@ check: fmt deny clippy
 # time as the other builds, which get only the processor time that the tests do not use.
 test: tools manifests fmt lint harness binary
 	@$(AT_ONCE) unit loopback beside-unit
-	@$(AT_ONCE) nodes network copies docker beside-stories
+	@$(AT_ONCE) nodes network copies-ui docker beside-stories
 
 # These steps must not wait for the lock of cargo to learn that their binaries are built.
 SUBMAKE = $(MAKE) --no-print-directory --old-file=binary
@@ -57,6 +57,9 @@ beside-unit:
 beside-stories:
 	@nice -n 19 $(IN_TURN) deny clippy mistakes docs
 
+copies-ui:
+	@$(IN_TURN) copies ui
+
 # These steps use ports of the host.
 loopback:
 	@$(IN_TURN) go python pages
@@ -69,7 +72,7 @@ manifests: tools
 fmt:
 	@cargo fmt --all --check
 
-# Python and shell.
+# Python, shell and JavaScript.
 lint: tools
 	@python3 -m xtask.lint
 	@"$${CARGO_TARGET_DIR:-target}/python/bin/ruff" format --quiet --no-cache --check tests/compat tests/robustness \
@@ -117,6 +120,10 @@ network: binary
 	@python3 -m tests.etcd.authority
 	@python3 -m tests.etcd.moving
 	@python3 -m tests.etcd.same_answers
+
+# The dashboard in Chromium.
+ui: binary
+	@python3 -m tests.ui.stories
 
 # Managers with the files of a release, and with damaged files.
 copies: binary

@@ -12,7 +12,7 @@ from tests.harness import lab, runner
 from tests.harness.result import HOLDS, Figure, Result, Samples
 
 RESULTS, PAGE, README = "bench/results", "docs/benchmarks.md", "README.md"
-TABLES = ("members", "leader", "strain", "shared", "services", "memory", "start", "containers", "suites")
+TABLES = ("members", "leader", "strain", "shared", "services", "dashboard", "memory", "start", "containers", "suites")
 # These tables show their aims themselves. All other aims are in the table "aims".
 OWN_AIMS = ("services",)
 # These tables have a chart with this title. A figure named "ROW: COLUMN" is one of their cells.

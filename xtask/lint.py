@@ -1,4 +1,4 @@
-"""Lint: runs ruff and shellcheck on every script, and mypy on the Python that is not a test.
+"""Lint: runs ruff, shellcheck and eslint on every script, and mypy and tsc on those that are not tests.
 
 A new file is covered without being listed. lint-exempt.toml names the files that are not.
 """
@@ -39,6 +39,9 @@ def main() -> int:
         ([*ruff, "--select", "F82"], python),
         ([f"{TOOLS}/bin/mypy", "--cache-dir", f"{TOOLS}/mypy-scripts"], typed.difference(exempt["mypy"])),
         (["shellcheck"], shell),
+        # A Node.js that is not Debian's does not find the modules of Debian's eslint.
+        (["env", "NODE_PATH=/usr/share/nodejs", "eslint", "--format", "unix"], scripts(".js", b"node")),
+        (["tsc", "--project"], {"crates/api/ui"}),
     ]
     codes = [subprocess.call([*command, *sorted(files)], cwd=REPO) for command, files in checks]
     return int(any(codes))
