@@ -31,7 +31,8 @@ pub(super) struct Cluster {
     /// These managers are cut off from all other managers.
     cut: Arc<Mutex<BTreeSet<NodeId>>>,
     /// The manager to disconnect during a change of the voters. Its requests are dropped if the
-    /// receiver already has the first record of the change.
+    /// receiver already has the first record of the change. It gets no answer to its records, so it
+    /// cannot commit the first one and write the second.
     cut_once_changing: Arc<Mutex<Option<NodeId>>>,
     /// How long a request takes. Heartbeats and votes do not have this delay.
     log_call_takes: Arc<Mutex<Duration>>,
@@ -64,7 +65,8 @@ impl Transport for TestTransport {
             let Ok(Some(call)) = Call::decode(&call) else {
                 panic!("a group sends nothing else");
             };
-            Some(group?.serve(from, call).await)
+            let answer = group?.serve(from, call).await;
+            (!half_changed || lane == Lane::Heartbeat).then_some(answer)
         };
         // A request is executed even if its caller no longer waits. A real connection behaves in
         // the same way.
