@@ -33,7 +33,7 @@ pub fn root() -> PathBuf {
     crate_dir.map_or_else(|| PathBuf::from("."), |dir| Path::new(&dir).join(".."))
 }
 
-/// All files below `root`, sorted by path. A file that is not UTF-8 has no text.
+/// All text files below `root`, sorted by path. Files that are not UTF-8 are omitted.
 ///
 /// # Errors
 /// If a directory or file cannot be read.
@@ -55,8 +55,9 @@ fn collect(dir: &Path, prefix: &str, found: &mut Vec<File>) -> io::Result<()> {
         let kind = entry.file_type()?;
         if kind.is_dir() {
             collect(&entry.path(), &format!("{path}/"), found)?;
-        } else if kind.is_file() {
-            let text = String::from_utf8(fs::read(entry.path())?).unwrap_or_default();
+        } else if kind.is_file()
+            && let Ok(text) = String::from_utf8(fs::read(entry.path())?)
+        {
             found.push(File { path, text });
         }
     }

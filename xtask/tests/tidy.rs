@@ -143,5 +143,7 @@ fn text_or_folder(path: &Path) -> Option<String> {
     if path.is_dir() {
         return Some(String::new());
     }
-    fs::read_to_string(path).ok()
+    fs::read(path)
+        .ok()
+        .map(|bytes| String::from_utf8(bytes).unwrap_or_default())
 }
