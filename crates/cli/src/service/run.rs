@@ -144,8 +144,10 @@ async fn hold(
             opened(&host, registration.port).await;
         }
     }
-    let mut held = client.hold(registration).await?;
-    was_listed.set(true);
+    // Other nodes can list the instance before the answer is here, so a signal meanwhile drains too.
+    let before = was_listed.replace(true);
+    let held = client.hold(registration).await;
+    let mut held = held.inspect_err(|_| was_listed.set(before))?;
     let it = held.instance();
     say(&format!(
         "{} is registered at {}, as {}",
