@@ -90,7 +90,7 @@ def is_routed(service):
 
 
 def first_list(client):
-    """The number of healthy instances in the first list that a starting node gives.
+    """The places of the healthy instances in the first list that a starting node gives.
 
     Traefik pauses after an error, so it seldom asks this early. This function asks without a pause.
     """
@@ -99,7 +99,8 @@ def first_list(client):
         with contextlib.suppress(ConnectionError):
             status, body = nodes.ask(client, "GET", "/v1/health/service/web?passing")
             if status == 200:
-                return len(json.loads(body))
+                return {f"{it['Service']['Address'] or it['Node']['Address']}:{it['Service']['Port']}"
+                        for it in json.loads(body)}
     raise lab.FellShort(f"not within {PATIENCE_S} s: {client} lists the instances")
 
 
@@ -167,7 +168,10 @@ class Scene:
             self.load.wait_until_served_by(others or self.instances, time.time())
         client, node = node.client, self.cluster.start_slot(slot)
         listed = first_list(client)
-        self.show.must(listed == INSTANCES, f"the restarted node first lists {listed} of {INSTANCES} instances")
+        missing = sorted({instance.place for instance in self.instances} - listed)
+        self.show.must(len(listed) == INSTANCES and not missing,
+                       f"the restarted node at {node.bind} first lists {len(listed)} of {INSTANCES} instances"
+                       + lab.listed(missing))
         self.cluster.wait_all_see_all(PATIENCE_S)
         self.wait_until_traefik_has_read(node)
         self.wait_until_all_serve()

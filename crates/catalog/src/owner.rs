@@ -18,6 +18,8 @@ const INSTANCES_MAX: Slot = 1_000;
 const RUNNING_CHECKS_MAX: usize = 1_000;
 /// How long a restarted node waits for the holder of an instance.
 const HOLDER_RETURNS: Duration = Duration::from_secs(5);
+/// How long the holders that have returned wait for the others.
+const HOLDERS_GATHER: Duration = Duration::from_secs(1);
 const NO_RESULT: &str = "it has no result yet";
 
 /// Who has registered an instance. That decides who can end it.
@@ -105,6 +107,7 @@ pub struct Owner {
     running_checks: usize,
     maintenance: Option<String>,
     timers: BTreeSet<(Mono, Slot)>,
+    gathers_until: Option<Mono>,
     serial: Serial,
     /// The slots whose entries may be out of date.
     pub(crate) dirty: BTreeSet<Slot>,
@@ -139,6 +142,12 @@ impl Owner {
     /// The reason, while the whole node is in maintenance.
     pub fn maintenance(&self) -> Option<&str> {
         self.maintenance.as_deref()
+    }
+
+    /// Whether the node has just restarted, and expects more holders. Held instances then count
+    /// again all at once, because the first would take all requests from the last resorts.
+    pub fn is_gathering(&self) -> bool {
+        self.gathers_until.is_some()
     }
 
     /// A number that rises whenever [`Self::saved`] changes.
@@ -194,7 +203,8 @@ impl Owner {
             checks: checks.collect(),
             maintenance: own.maintenance.clone(),
             node_maintenance: self.maintenance.clone(),
-            awaits_holder: own.vacant_until.is_some(),
+            awaits_holder: own.vacant_until.is_some()
+                || self.is_gathering() && own.registered.origin == Origin::Holder,
         })
     }
 
@@ -229,7 +239,9 @@ impl Owner {
             taken.map_or(Ok(()), |slot| self.check_free(slot))?;
         }
         let slot = taken.or_else(|| self.free_slot()).ok_or(Refused::Full)?;
-        self.put(now, slot, Arc::new(definition), origin)
+        let serial = self.put(now, slot, Arc::new(definition), origin)?;
+        self.gather(now);
+        Ok(serial)
     }
 
     /// Removes an instance that a client has registered.
@@ -334,6 +346,9 @@ impl Owner {
             {
                 continue;
             }
+            if is_held {
+                self.gathers_until = Some(now + HOLDERS_GATHER);
+            }
             let earlier = published.as_ref().and_then(|published| published(slot));
             self.edit(slot, |own| {
                 own.maintenance = it.maintenance;
@@ -358,10 +373,12 @@ impl Owner {
     // --- time ---
 
     pub(crate) fn deadline(&self) -> Option<Mono> {
-        self.timers.first().map(|(at, _)| *at)
+        let first = self.timers.first().map(|(at, _)| *at);
+        first.into_iter().chain(self.gathers_until).min()
     }
 
     pub(crate) fn tick(&mut self, now: Mono) {
+        self.gather(now);
         while let Some(&(_, slot)) = self.timers.first().filter(|(at, _)| *at <= now) {
             self.edit(slot, |own| {
                 own.checks.iter_mut().for_each(|it| it.tick(now))
@@ -373,6 +390,17 @@ impl Owner {
     }
 
     // --- helpers ---
+
+    fn gather(&mut self, now: Mono) {
+        let are_back = || self.own.values().all(|it| it.vacant_until.is_none());
+        if self
+            .gathers_until
+            .is_some_and(|end| end <= now || are_back())
+        {
+            self.gathers_until = None;
+            self.dirty.extend(self.own.keys());
+        }
+    }
 
     fn check_free(&self, slot: Slot) -> Result<(), Refused> {
         let own = &self.own[&slot];

@@ -89,8 +89,12 @@ pub(crate) async fn follow(
     state.stage.send_replace(Stage::Stopped);
 }
 
+/// Resolves when the catalog has the instances of the peers, and those whose holders return.
 async fn synced(state: &State) {
-    while state.node.has_entries_of_peers().await != Ok(true) {
+    while state.node.has_entries_of_peers().await != Ok(true) || state.agent().owner.is_gathering()
+    {
         sleep(ASK_EVERY).await;
     }
+    // A node that cannot publish still knows the instances of the others.
+    _ = state.publishing.result().await;
 }

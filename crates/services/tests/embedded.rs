@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +17,12 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
 async fn start() -> (Node, Services) {
+    start_in(None).await
+}
+
+async fn start_in(data_dir: Option<&Path>) -> (Node, Services) {
     let options = dui_node::Options {
+        data_dir: data_dir.map(Path::to_owned),
         discovery: Vec::new(),
         peer_port: Port {
             number: 0,
@@ -55,6 +61,25 @@ async fn no_list_is_empty_for_lack_of_knowledge_and_a_held_instance_ends_with_it
         services.register(Definition::new("web", 80)).await,
         Err(Error::Stopped)
     );
+}
+
+#[tokio::test]
+async fn the_first_list_of_a_restarted_node_has_the_holders_that_are_back() {
+    let dir = tempfile::tempdir().unwrap();
+    let (node, services) = start_in(Some(dir.path())).await;
+    for port in [80, 81] {
+        let held = services.hold(Definition::new("web", port)).await.unwrap();
+        held.keep_for_restart();
+    }
+    node.stop().await;
+    drop(services);
+
+    let (_node, services) = start_in(Some(dir.path())).await;
+    let _back = services.hold(Definition::new("web", 80)).await.unwrap();
+    services.ready().await.unwrap();
+    let mut first = services.look_up("web").unwrap();
+    first.retain(Listed::is_healthy);
+    assert_eq!(Vec::from_iter(first.iter().map(Listed::why)), [None]);
 }
 
 #[tokio::test]

@@ -179,6 +179,31 @@ fn until_its_holder_is_back_an_instance_is_only_the_last_resort() {
 }
 
 #[test]
+fn holders_count_again_together_and_wait_a_second_for_one_that_stays_away() {
+    for (last, pause_ms, expected) in [(Some(3), 0, 3), (None, 1, 2)] {
+        let mut site = Site::of(&["ann", "bo"]);
+        let hold = |site: &mut Site, port: u16| {
+            site.register_as(1, json!({"name": "db", "port": port}), Origin::Holder)
+                .unwrap();
+        };
+        (1..=3).for_each(|port| hold(&mut site, port));
+        site.restart(1, false);
+        site.pass(999);
+        for port in 1..=2 {
+            hold(&mut site, port);
+            assert_eq!(site.healthy("db").len(), 3, "all are still the last resort");
+        }
+        assert!(site.agents[1].owner.is_gathering());
+        assert_eq!(site.agents[1].deadline(), site.now.mono + dui_sim::ms(1));
+        last.inspect(|port| hold(&mut site, *port));
+        site.pass(pause_ms);
+        assert!(!site.agents[1].owner.is_gathering());
+        assert_eq!(site.healthy("db").len(), expected);
+        assert_eq!(site.why("db")[..2], ["", ""]);
+    }
+}
+
+#[test]
 fn a_registration_renews_the_timers_and_an_equal_one_lets_the_checks_run_on() {
     let mut site = Site::of(&["ann", "bo"]);
     let web = |ttl| json!({"name": "web", "port": 80, "checks": [{"ttl": ttl, "deregister_after": "3s"}]});
