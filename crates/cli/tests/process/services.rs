@@ -19,9 +19,13 @@ struct Background(Child);
 
 impl Background {
     fn start(node: &Node, command: &str, rest: &[&str]) -> Self {
+        Self::start_at(&node.field("client"), command, rest)
+    }
+
+    fn start_at(address: &str, command: &str, rest: &[&str]) -> Self {
         let mut dui = dui();
         dui.args(command.split(' '))
-            .args(["--addr", &node.field("client")])
+            .args(["--addr", address])
             .args(rest);
         Self(
             dui.stdin(Stdio::piped())
@@ -126,6 +130,24 @@ fn a_process_is_listed_from_when_its_port_is_open_until_it_ends_in_any_way() {
         }
         assert_eq!(run.exit_code(), Some(code));
     }
+}
+
+#[test]
+fn a_signal_before_the_answer_to_the_registration_drains_too() {
+    let ((mute_node, client_port), (_open, port)) = (listener(), listener());
+    let mut run = Background::start_at(
+        &format!("127.0.0.1:{client_port}"),
+        &format!("service run web --address 127.0.0.1 --port {port} --drain 1h"),
+        &["--", "sh", "-c", "cat; exit 7"],
+    );
+    let mut request = mute_node.accept().unwrap().0;
+    request.read_exact(&mut [0]).unwrap();
+    run.signal(Signal::SIGTERM);
+    _ = request.read_to_end(&mut Vec::new());
+    // Without a drain, the command gets its signal while these lines are on their way.
+    (0..100).for_each(|_| run.echoes());
+    drop(run.0.stdin.take());
+    assert_eq!(run.exit_code(), Some(7));
 }
 
 #[test]
