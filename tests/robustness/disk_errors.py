@@ -36,7 +36,7 @@ CALLS = ("open openat openat2 read pread64 readv write pwrite64 writev fsync fda
 # Events that report a failed action. The node tries each of these actions again.
 NAMED = {"storage_failed", "entries_not_stored", "entries_not_compacted", "managers_log_failed", "group_stopped",
          "group_not_started", "bootstrap_not_written", "old_data_not_moved", "managers_log_waits",
-         "managers_log_not_compacted"}
+         "managers_log_not_compacted", "disk_not_measured"}
 
 CALL = re.compile(r"^(\d+)\s+(\w+)\((.*)$")
 
@@ -313,9 +313,9 @@ def at_start(show, base, facts, point, error):
         if sample.ready_or_ended():
             # The first call of each thread fails. So the node tries again until the show ends it.
             sample.wait("led, or said why not", lambda: sample.named() or sample.leader(), 40)
+            sample.kill()
             named = sorted(sample.named())
             came = "retried: " + ",".join(named) if named else "went on"
-            sample.kill()
         else:
             came = f"exit {sample.node.process.exit}"
             if sample.node.process.exit == 78:

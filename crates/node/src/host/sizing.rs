@@ -46,21 +46,26 @@ impl Needs {
         })
     }
 
-    /// Logs a warning for each need that is not met. A size that cannot be read causes no warning.
+    /// Logs a warning for each need that is not met, and for a disk that cannot be measured.
     pub(crate) async fn check(self) {
         let measure = move || {
-            let disk = self.data_dir.and_then(|dir| disk_bytes(&dir).ok());
+            let disk = self.data_dir.map(|dir| disk_bytes(&dir));
             let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
             (disk, memory_limit(Path::new("/sys/fs/cgroup"), &groups))
         };
         let (disk, memory) = spawn_blocking(measure).await.unwrap_or_default();
         let quota_bytes = self.quota_bytes;
         let needed_bytes = disk_bytes_for(quota_bytes);
-        if let Some(disk_bytes) = disk.filter(|bytes| *bytes < needed_bytes) {
-            tracing::warn!(
+        match disk {
+            Some(Ok(disk_bytes)) if disk_bytes < needed_bytes => tracing::warn!(
                 target: "dui", event = "disk_below_quota", disk_bytes, needed_bytes, quota_bytes,
                 remedy = "consistent entries get only a third of this disk: enlarge it, or lower --quota-bytes",
-            );
+            ),
+            Some(Err(error)) => tracing::warn!(
+                target: "dui", event = "disk_not_measured", %error, needed_bytes, quota_bytes,
+                remedy = "see for yourself that the disk has room for the quota",
+            ),
+            _ => {}
         }
         let needed_bytes = self.memory_bytes;
         if let Some(limit_bytes) = memory.filter(|bytes| *bytes < needed_bytes) {

@@ -6,6 +6,7 @@
 
 use std::io;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use dui_disk::Disk;
 
@@ -18,24 +19,36 @@ const FREE_BYTES_MIN: u64 = match cfg!(feature = "simulation") {
     false => 1 << 20,
 };
 
-/// The last two measurements of the capacity.
 #[derive(Debug, Default)]
-pub(super) struct Gauge(Mutex<[Option<u64>; 2]>);
+pub(super) struct Gauge {
+    /// The last two measurements of the capacity.
+    values: Mutex<[Option<u64>; 2]>,
+    is_failing: AtomicBool,
+}
 
 impl Gauge {
     /// The capacity in bytes: 0 if the disk is full, and [`u64::MAX`] if it is unknown.
     pub(super) fn capacity(&self) -> u64 {
         // The space of a removed file becomes free with a delay, so one low value proves nothing.
-        let [last, before] = *lock(&self.0);
+        let [last, before] = *lock(&self.values);
         last.max(before).unwrap_or(u64::MAX)
     }
 
-    /// Asks the disk, which may block. An error is ignored, because the next write reports a disk
-    /// that has failed.
+    /// Asks the disk, which may block. An error keeps the earlier values, and only the first of a
+    /// series is logged.
     pub(super) fn measure(&self, disk: &dyn Disk) {
-        if let Ok(capacity) = capacity_of(disk) {
-            let mut values = lock(&self.0);
-            *values = [Some(capacity), values[0]];
+        let measured = capacity_of(disk);
+        let was_failing = self.is_failing.swap(measured.is_err(), Relaxed);
+        match measured {
+            Ok(capacity) => {
+                let mut values = lock(&self.values);
+                *values = [Some(capacity), values[0]];
+            }
+            Err(error) if was_failing || error.kind() == io::ErrorKind::Unsupported => {}
+            Err(error) => tracing::warn!(
+                target: "dui", event = "disk_not_measured", %error,
+                remedy = "the quota does not follow the size of this disk until it can be measured; the node tries again each second",
+            ),
         }
     }
 }
