@@ -226,6 +226,12 @@ impl Catalog {
         all.map(|((_, slot), instance)| (*slot, &**instance))
     }
 
+    /// Whether the owner of each instance is a known node. Lookups leave out the others.
+    pub fn knows_all_owners(&self) -> bool {
+        let mut places = self.instances.keys();
+        places.all(|(node, _)| self.nodes.contains_key(node))
+    }
+
     pub(crate) fn get(&self, place: Place) -> Option<&Instance> {
         self.instances.get(&place).map(Arc::as_ref)
     }

@@ -10,15 +10,17 @@ use dui_node::{EventStream, HandleError, NodeEvent};
 use futures_util::StreamExt;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, sleep_until};
+use tokio::time::{sleep, sleep_until, timeout};
 
 use crate::checks;
 use crate::state::{Stage, State};
 
 /// How many entries the node's loop copies in one step.
 const PAGE: usize = 1_000;
-/// How often a starting node is asked whether it has its peers' entries.
+/// How often a starting node is asked whether its catalog is whole.
 const ASK_EVERY: Duration = Duration::from_millis(20);
+/// How long a starting node waits for something that may never come.
+const WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// A request to be told when all events until now are in the catalog.
 pub(crate) type CatchUp = oneshot::Sender<()>;
@@ -91,10 +93,19 @@ pub(crate) async fn follow(
 
 /// Resolves when the catalog has the instances of the peers, and those whose holders return.
 async fn synced(state: &State) {
-    while state.node.has_entries_of_peers().await != Ok(true) || state.agent().owner.is_gathering()
-    {
+    while state.node.has_entries_of_peers().await != Ok(true) {
         sleep(ASK_EVERY).await;
     }
+    // Entries can arrive before their owners. But those of a forgotten node never get one.
+    let owners = until(|| state.agent().catalog().knows_all_owners());
+    _ = timeout(WAIT_MAX, owners).await;
+    until(|| !state.agent().owner.is_gathering()).await;
     // A node that cannot publish still knows the instances of the others.
-    _ = state.publishing.result().await;
+    _ = timeout(WAIT_MAX, state.publishing.result()).await;
+}
+
+async fn until(holds: impl Fn() -> bool) {
+    while !holds() {
+        sleep(ASK_EVERY).await;
+    }
 }

@@ -69,7 +69,8 @@ impl Services {
 
     // --- the catalog ---
 
-    /// Waits until the node has the instances of its peers.
+    /// Waits until the node has the instances of its peers. After a restart, it also waits up to
+    /// 1 s for the instances that were held, so hold them again before this call.
     pub async fn ready(&self) -> Result<(), Error> {
         let mut stage = self.state.stage.subscribe();
         _ = stage.wait_for(|stage| *stage != Stage::Starting).await;

@@ -34,7 +34,7 @@ pub enum Error {
     /// The registrations in the data directory cannot be read.
     #[error("cannot read the registered services: {0}")]
     Unreadable(String),
-    /// The node does not have the instances of its peers yet.
+    /// The node does not know all instances yet.
     #[error(
         "the node is starting, and does not know all instances yet: ask again, or ask another node"
     )]

@@ -12,6 +12,18 @@ fn site(names: &[&str]) -> Site {
 }
 
 #[test]
+fn the_catalog_tells_that_an_entry_has_arrived_before_its_owner() {
+    let mut site = site(&["ann", "bo"]);
+    let bo = site.members.pop().unwrap();
+    site.restart(0, false);
+    assert!(!site.agents[0].catalog().knows_all_owners());
+    assert!(site.healthy("web").is_empty());
+    site.tell(&Event::MemberAlive(bo));
+    assert!(site.agents[0].catalog().knows_all_owners());
+    assert_eq!(site.healthy("web"), ["web@bo"]);
+}
+
+#[test]
 fn a_node_that_is_down_serves_only_as_the_last_resort_and_only_for_30_seconds() {
     let mut site = site(&["ann", "bo", "cy"]);
     site.set_state(1, MemberState::Suspect);
