@@ -397,6 +397,14 @@ impl Handle {
         self.core.ask(has).await
     }
 
+    /// Whether this node may still lack members that its peers know.
+    ///
+    /// # Errors
+    /// [`HandleError::Stopped`].
+    pub async fn is_learning_members(&self) -> Result<bool, HandleError> {
+        self.core.ask(|peer, _| peer.is_learning_members()).await
+    }
+
     /// The budget that limits the memory for requests and answers in progress. See
     /// [`Options::request_bytes_max`](crate::Options::request_bytes_max).
     pub fn budget(&self) -> &Budget {

@@ -19,8 +19,10 @@ use crate::state::{Stage, State};
 const PAGE: usize = 1_000;
 /// How often a starting node is asked whether its catalog is whole.
 const ASK_EVERY: Duration = Duration::from_millis(20);
-/// How long a starting node waits for something that may never come.
-const WAIT_MAX: Duration = Duration::from_secs(1);
+/// How long a starting node waits for the owners of its peers' entries.
+const OWNERS_MAX: Duration = Duration::from_secs(3);
+/// How long it waits for the entries of its own instances.
+const PUBLISH_MAX: Duration = Duration::from_secs(1);
 
 /// A request to be told when all events until now are in the catalog.
 pub(crate) type CatchUp = oneshot::Sender<()>;
@@ -96,16 +98,19 @@ async fn synced(state: &State) {
     while state.node.has_entries_of_peers().await != Ok(true) {
         sleep(ASK_EVERY).await;
     }
-    // Entries can arrive before their owners. But those of a forgotten node never get one.
-    let owners = until(|| state.agent().catalog().knows_all_owners());
-    _ = timeout(WAIT_MAX, owners).await;
-    until(|| !state.agent().owner.is_gathering()).await;
+    _ = timeout(OWNERS_MAX, owners_known(state)).await;
+    while state.agent().owner.is_gathering() {
+        sleep(ASK_EVERY).await;
+    }
     // A node that cannot publish still knows the instances of the others.
-    _ = timeout(WAIT_MAX, state.publishing.result()).await;
+    _ = timeout(PUBLISH_MAX, state.publishing.result()).await;
 }
 
-async fn until(holds: impl Fn() -> bool) {
-    while !holds() {
+/// Entries can arrive before their owners. But those of a forgotten node never get one.
+async fn owners_known(state: &State) {
+    while !state.agent().catalog().knows_all_owners()
+        && state.node.is_learning_members().await == Ok(true)
+    {
         sleep(ASK_EVERY).await;
     }
 }

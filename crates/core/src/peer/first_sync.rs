@@ -43,6 +43,12 @@ impl Peer {
         source.is_none()
     }
 
+    /// Whether this node may still lack members that its peers know. Writes can prolong that,
+    /// because only equal digests end it.
+    pub fn is_learning_members(&self) -> bool {
+        self.membership.live().len() > 1 && self.member_sync.newcomer.is_active()
+    }
+
     /// Chooses a peer that might have entries from before the start of this node. A start far
     /// after our own counts too, because our clock might be wrong.
     fn source(&mut self, now: Now) -> Option<(Incarnation, NodeId)> {
