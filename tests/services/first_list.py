@@ -32,7 +32,8 @@ def main(show):
         counts.append(len(first_list(client)))
         cluster.wait_all_see_all(60)
     short = [str(count) for count in counts if count != NODES]
-    show.must(not short, f"{STARTS - len(short)} of {STARTS} first lists have all {NODES} instances" + lab.listed(short))
+    show.must(not short,
+              f"{STARTS - len(short)} of {STARTS} first lists have all {NODES} instances" + lab.listed(short))
 
 
 if __name__ == "__main__":
