@@ -16,6 +16,8 @@ from tests.harness import cases, lab, wire
 from tests.harness.cases import case
 from tests.harness.net import wait_for
 
+# A restored cluster counts from the time since 2026.
+REVISIONS_EPOCH_MS, REVISIONS_PER_MS = 1_767_225_600_000, 64
 FLAGS = ("--expect", "3", "--voters-max", "3")
 
 
@@ -202,7 +204,8 @@ def restores_twice(stage):
         (first, last), (second, _) = tokens
         stage.say(f"the first restore issued {first} to {last}, the second begins at {second}")
         stage.must(second > last, f"tokens of restore 2 are above those of restore 1 by {second - last}")
-        stage.must(first > time.time_ns() // 1_000_000 - 60_000 << 10, "and above the clock")
+        clock = (time.time_ns() // 1_000_000 - REVISIONS_EPOCH_MS) * REVISIONS_PER_MS
+        stage.must(abs(first - clock) < 60_000 * REVISIONS_PER_MS, "and within a minute of the clock")
 
 
 def issued(node):
