@@ -40,10 +40,10 @@ class Stalls(threading.Thread):
         require(self.is_alive(), "the examination of stalls has ended by an error: see stderr")
         require(not self.wrong, f"no write for {STALL_S} s, but " + "; ".join(self.wrong))
 
-    def expect(self, causes):
+    def expect(self, causes, meanwhile=lambda: None):
         """Waits until writes have stalled, and the nodes have named one of these causes."""
         self.causes = causes
-        eventually("writes stall", lambda: self.load.succeeded_at() in self.examined)
+        eventually("writes stall", lambda: meanwhile() or self.load.succeeded_at() in self.examined)
         self.causes = ANY
         self.check()
 

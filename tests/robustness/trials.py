@@ -129,9 +129,10 @@ class Trials:
 
     @trial
     def all_disks_full(self):
-        with self._filled(self.fleet.voters, left_bytes=0):
+        with self._filled(self.fleet.voters, left_bytes=0) as fill_again:
             self._use_preallocated_space()
-            self.stalls.expect(stalls.NO_SPACE)
+            # A manager that removes old files makes room, on which writes can go on for minutes.
+            self.stalls.expect(stalls.NO_SPACE, meanwhile=fill_again)
 
     @trial
     def small_disks(self):
@@ -249,9 +250,13 @@ class Trials:
     @contextlib.contextmanager
     def _filled(self, hosts, left_bytes):
         fillers = [self._mount_point(host) / "filler" for host in hosts]
-        for filler in fillers:
-            fill(filler, left_bytes)
-        yield
+
+        def fill_all():
+            for filler in fillers:
+                fill(filler, left_bytes)
+
+        fill_all()
+        yield fill_all
         for filler in fillers:
             filler.unlink()
 
@@ -271,8 +276,8 @@ class Trials:
 
 
 def fill(path, left_bytes):
-    """Lets a new file take all free space of its disk, except `left_bytes`."""
-    with open(path, "wb") as file:
+    """Lets a file take all free space of its disk, except `left_bytes`."""
+    with open(path, "ab") as file:
         while (excess := shutil.disk_usage(path).free - left_bytes) > 0:
             try:
                 os.posix_fallocate(file.fileno(), path.stat().st_size, excess)
