@@ -112,6 +112,7 @@ def binary():
     return str(target() / f"{os.uname().machine}-unknown-linux-gnu" / "release" / "dui")
 
 
+@functools.cache
 def test_build():
     """Builds the programs and examples as `make test` does. Returns their directory.
 
