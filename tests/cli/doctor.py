@@ -171,8 +171,12 @@ def judge(show, what, answer, expected):
 
 
 def examine(show, hosts, server, keys, wrong):
+    expected = [cause.code for cause in wrong.values()]
+    # A member that is ahead of its peers refuses shared writes, and the doctor adds the conditions of its node.
+    if "clock" in wrong and not any(cause.apart for cause in wrong.values()):
+        expected.append("clock_ahead")
     with Patient(show, hosts, server, keys, wrong) as patient:
-        judge(show, " and ".join(wrong), patient.ask(), [cause.code for cause in wrong.values()])
+        judge(show, " and ".join(wrong), patient.ask(), expected)
 
 
 def healthy(show, hosts, server, keys):
