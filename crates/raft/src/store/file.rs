@@ -21,8 +21,8 @@ use std::time::Duration;
 use std::{io, thread};
 
 use dui_disk::{
-    Appender, Disk, Format, Frames, HEADER_BYTES, Header, ReadError, Wrong, frame, is_out_of_files,
-    prepare, unfinished,
+    Appender, Disk, FILES_REMEDY, Format, Frames, HEADER_BYTES, Header, ReadError, Wrong, frame,
+    is_out_of_files, prepare, unfinished,
 };
 use dui_managers::version::ClusterVersion;
 
@@ -123,11 +123,16 @@ impl Prepared {
         let name = name_of(self.0.header.number);
         disk.rename(&unfinished(&name), &name)?;
         let mut named = disk.sync_names();
-        for _ in 0..SYNCS_MAX {
+        for attempt in 0..SYNCS_MAX {
             match &named {
                 // No file descriptor is free for the directory. Retry its sync before the next frame
                 // is written. Otherwise, a crash could undo the rename.
                 Err(error) if is_out_of_files(error) => {
+                    if attempt == 0 {
+                        tracing::warn!(
+                            target: "dui", event = "managers_log_waits", %error, remedy = FILES_REMEDY,
+                        );
+                    }
                     thread::sleep(SYNC_AGAIN);
                     named = disk.sync_names();
                 }
