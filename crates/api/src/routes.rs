@@ -27,7 +27,9 @@ use crate::control::{
 use crate::etcd::Call;
 use crate::exchange::answer::Json;
 use crate::exchange::flat::flatten;
-use crate::exchange::openapi::{Always, allow_empty_body, frame, health_port};
+use crate::exchange::openapi::{
+    Always, allow_empty_body, allow_empty_switches, frame, health_port,
+};
 use crate::exchange::refusal::{Refusal, short};
 use crate::services::list;
 use crate::services::own::{self, REGISTRATION_BYTES_MAX};
@@ -262,6 +264,7 @@ fn document() -> utoipa::openapi::OpenApi {
             let extensions = operation.extensions.get_or_insert_default();
             extensions.insert("x-dui-role".into(), described.needs.role().as_str().into());
             allow_empty_body(operation);
+            allow_empty_switches(operation);
         }
     }
     for path in PROBES {
@@ -435,6 +438,21 @@ mod tests {
             })
             .collect();
         assert_eq!(described, ROUTES);
+    }
+
+    #[test]
+    fn exactly_the_switches_may_be_empty() {
+        let document = json();
+        for (method, path, operation) in operations(&document) {
+            for it in operation["parameters"].as_array().into_iter().flatten() {
+                let is_switch = it["schema"]["type"].to_string().contains("boolean");
+                assert_eq!(
+                    it["allowEmptyValue"] == true,
+                    is_switch,
+                    "{method} {path}: {it}"
+                );
+            }
+        }
     }
 
     #[test]

@@ -89,6 +89,20 @@ pub(crate) fn allow_empty_body(operation: &mut Operation) {
     }
 }
 
+/// Says that the boolean parameters of `operation` need no value, as in `?stale`.
+pub(crate) fn allow_empty_switches(operation: &mut Operation) {
+    for parameter in operation.parameters.iter_mut().flatten() {
+        if let RefOr::T(parameter) = parameter
+            && let Some(RefOr::T(Schema::Object(schema))) = &parameter.schema
+            && schema.schema_type == Type::Boolean.into()
+        {
+            // utoipa has no field for it.
+            let fields = parameter.extensions.get_or_insert_default();
+            fields.insert("allowEmptyValue".into(), true.into());
+        }
+    }
+}
+
 const UNAUTHORIZED: (&str, &str) = (
     "401",
     "`no_token`, `wrong_token`, `unknown_certificate`: only if the node has a token file",
