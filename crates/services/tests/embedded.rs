@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dui_node::{Node, Port};
+use dui_node::{Node, Port, Provider};
 use dui_services::catalog::{Check, Definition, Forbidden, Listed};
 use dui_services::{Error, Options, Services};
 use rustls::ServerConfig;
@@ -17,13 +17,13 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
 async fn start() -> (Node, Services) {
-    start_in(None).await
+    start_in(None, Vec::new()).await
 }
 
-async fn start_in(data_dir: Option<&Path>) -> (Node, Services) {
+async fn start_in(data_dir: Option<&Path>, discovery: Vec<Provider>) -> (Node, Services) {
     let options = dui_node::Options {
         data_dir: data_dir.map(Path::to_owned),
-        discovery: Vec::new(),
+        discovery,
         peer_port: Port {
             number: 0,
             asked: true,
@@ -65,8 +65,11 @@ async fn no_list_is_empty_for_lack_of_knowledge_and_a_held_instance_ends_with_it
 
 #[tokio::test]
 async fn the_first_list_of_a_restarted_node_has_the_holders_that_are_back() {
-    let dir = tempfile::tempdir().unwrap();
-    let (node, services) = start_in(Some(dir.path())).await;
+    // Alone, the node would search for peers for as long as it waits for holders.
+    let ((peer, _), dir) = (start().await, tempfile::tempdir().unwrap());
+    let place = peer.member().address.to_string().parse().unwrap();
+    let join = vec![Provider::Static(vec![place])];
+    let (node, services) = start_in(Some(dir.path()), join.clone()).await;
     for port in [80, 81] {
         let held = services.hold(Definition::new("web", port)).await.unwrap();
         held.keep_for_restart();
@@ -74,7 +77,7 @@ async fn the_first_list_of_a_restarted_node_has_the_holders_that_are_back() {
     node.stop().await;
     drop(services);
 
-    let (_node, services) = start_in(Some(dir.path())).await;
+    let (_node, services) = start_in(Some(dir.path()), join).await;
     let _back = services.hold(Definition::new("web", 80)).await.unwrap();
     services.ready().await.unwrap();
     let mut first = services.look_up("web").unwrap();
