@@ -123,7 +123,9 @@ class Client(random_requests.Client):
         """The refusal, if the caller lacks a right that only dui asks for."""
         if path == "kv/txn" and self.refusal(*self.needs(request, is_strict=False)):
             return None
-        if path in NEED_LOGIN and (refusal := self.refusal(reads=[ALL])) in (NO_LOGIN, ENDED):
+        # etcd takes a caller without a login for the user with the empty name, who may ask about itself.
+        is_open = path in NEED_LOGIN or (path, request) == ("auth/user/get", {"name": ""})
+        if is_open and (refusal := self.refusal(reads=[ALL])) in (NO_LOGIN, ENDED):
             return refusal
         if path == "kv/compaction":
             return self.refusal(writes=[ALL])

@@ -302,6 +302,12 @@ class Users(unittest.TestCase):
         for path, request in ("keepalive", {"ID": 9}), ("timetolive", {"ID": 9}), ("leases", {}), ("revoke", {"ID": 9}):
             self.only_dui_refuses(None, f"lease/{path}", request, NO_LOGIN)
 
+    def test_kept_difference_a_question_about_the_empty_user_name_needs_a_login(self):
+        with self.pair.acting_as(None):
+            ours, theirs = (side.by_grpc("auth/user/get", {"name": ""}) for side in self.pair.sides)
+        self.assertEqual(ours, NO_LOGIN)
+        self.assertEqual(theirs, {"code": 9, "message": "etcdserver: user name not found"})
+
     def test_kept_difference_alarms_and_a_move_of_the_leader_need_root(self):
         activate, deactivate, no_space = 1, 2, 1
         for action in activate, deactivate:
