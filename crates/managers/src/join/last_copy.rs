@@ -25,7 +25,7 @@ use std::collections::BTreeSet;
 
 use dui_core::{LeaderNews, NodeId, Role};
 
-use super::{CHECK_AGAIN, Join, JoinAction, Observed, OwnGroup};
+use super::{CHECK_AGAIN, Join, JoinAction, Observed, OwnGroup, SETTLED};
 use crate::bugs::Bug;
 use crate::ids::ClusterId;
 
@@ -47,6 +47,10 @@ impl Join {
         if let Some(other) = self.other_cluster(own, observed) {
             let met = self.handle_other_cluster(own, other, group, observed);
             return Some([met, vec![JoinAction::WakeIn(CHECK_AGAIN)]].concat());
+        }
+        // The member list of a manager that has just started may lack one with a longer log.
+        if observed.now < SETTLED {
+            return Some(vec![JoinAction::WakeIn(SETTLED - observed.now)]);
         }
         let left = self.managers_left(observed);
         let next = if self.copies.are_shorter(group.log, self.setup.me, &left) {
@@ -137,6 +141,27 @@ mod tests {
             let found = join.has_lost_its_majority(ClusterId(7), group, &observed);
             assert_eq!(found, is_lost, "{revision}");
         }
+    }
+
+    #[test]
+    fn a_manager_that_has_just_started_waits_until_it_knows_the_others() {
+        let mut raft = raft_status(&BTreeSet::from([ANN, BO]));
+        raft.ephemeral = raft.voters.clone();
+        let group = OwnGroup {
+            runs: Some(&raft),
+            ..NOTHING
+        };
+        // Bo has given up its vote and left, so Ann leads alone. Cy's log does not have this yet.
+        let (mut join, mut observed) = cy();
+        observed.members.push(member(BO, MemberState::Left));
+        observed.now = SETTLED / 4;
+        let actions = join.next_actions(&member_of(7), group, &observed);
+        assert_eq!(actions, [JoinAction::WakeIn(SETTLED * 3 / 4)]);
+
+        observed.members.push(member(ANN, MemberState::Alive));
+        observed.now = SETTLED;
+        let actions = join.next_actions(&member_of(7), group, &observed);
+        assert_eq!(actions[0], JoinAction::Ask(vec![ANN]));
     }
 
     #[test]
