@@ -11,10 +11,12 @@ when each PostgreSQL accepts writes.
 
 import contextlib
 import json
+import math
 import os
 import pathlib
 import shutil
 import signal
+import time
 import typing
 
 from tests.harness import lab, net, nodes
@@ -127,6 +129,8 @@ class Databases:
 
     def __init__(self, show, hosts, directory, packages, places):
         self.all = []
+        # When the primary of a timeline was cut off.
+        self._cut_at: dict[int, int] = {}
         self._arguments = show, hosts, directory, packages, places
 
     def __enter__(self):
@@ -164,6 +168,11 @@ class Databases:
         """The timeline of the latest primary."""
         return max(beat.timeline for database in self.all for beat in database.beats()[-1:])
 
+    def cut_off(self, primary: Database) -> None:
+        """Cuts the host of the primary off from the others, until `net.heal(primary.name)`."""
+        self._cut_at[self.timeline()] = time.monotonic_ns()
+        net.partition([primary.host], [other.host for other in self.all if other is not primary], primary.name)
+
     def wait_for_next(self, timeline):
         """Waits for the next primary after the one with this timeline."""
         net.wait_for("there is another primary", lambda: self.timeline() > timeline, WHOLE_S)
@@ -173,9 +182,12 @@ class Databases:
         return sorted(beat for database in self.all for beat in database.beats())
 
     def longest_pause_s(self, since):
-        """The longest time without a primary since then."""
-        times = [beat.at for beat in self.beats() if beat.at >= since]
+        """The longest time since then without a primary that clients can reach."""
+        times = [beat.at for beat in self.beats() if beat.at >= since and self._is_reachable(beat)]
         return max(later - earlier for earlier, later in zip(times, times[1:])) / 1e9
+
+    def _is_reachable(self, beat: Beat) -> bool:
+        return beat.at < self._cut_at.get(beat.timeline, math.inf)
 
     def late(self):
         """The beats of a primary after a newer primary had begun. If there are

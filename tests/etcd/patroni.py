@@ -5,6 +5,9 @@ and again, and so is the leader of the store. The host of the primary is cut off
 Three more hosts have etcd in place of dui. Both groups run at the same time, so they have the same load of the machine.
 Debian's Patroni and a new one from PyPI are tried in turn.
 
+Leases last longer if the store must elect a leader. So before a cut, the leader is moved to the primary's host, or away
+from it. The time without a primary begins with the cut, although the old one takes writes on its own host for a while.
+
 Debian's Patroni 3.0.2 takes the key of a new primary if it reads an old state from a member that is cut off
 (https://github.com/patroni/patroni/pull/2689). Then there are two primaries, with etcd as with dui. So during a cut,
 this version cannot reach the member on its own host either. The new version can.
@@ -16,6 +19,7 @@ The fencing tokens of `docs/locks.md` are tried, too: PostgreSQL refuses one tha
 
 import concurrent.futures
 import contextlib
+import functools
 import pathlib
 import re
 import shutil
@@ -35,6 +39,8 @@ MEDIAN_TIMES_MAX, WORST_TIMES_MAX = 1.05, 1.25
 PAUSE_S_MIN = 0.5
 # After the end of a leader of the store.
 AFTER_S = 5
+# A new leader of etcd extends all leases. After this time, Patroni has renewed its own again.
+RENEWED_S = 3 * databases.LOOP_S
 
 
 def main(show):
@@ -91,12 +97,14 @@ def kill_leader(_, store):
     store.leader()
 
 
-def cut_primary(town, store):
+def cut_primary(town, store, with_leader):
     primary, timeline = town.primary(), town.timeline()
+    store.move_leader(primary.host if with_leader else next(host for host in store.hosts if host is not primary.host))
+    lab.pause(RENEWED_S)
     if not primary.packages:
         # Only Patroni is cut off. The gateway of etcd also connects to this port.
         primary.host.nft(("output", f"meta skuid {databases.USER} tcp dport {stores.STORE_PORT} drop"))
-    net.partition([primary.host], [database.host for database in town.all if database is not primary], primary.name)
+    town.cut_off(primary)
     town.wait_for_next(timeline)
     net.heal(primary.name)
     store.wait_until_current()
@@ -111,7 +119,9 @@ def switch_over(town, _):
     town.wait_for_next(timeline)
 
 
-FAULTS = {"switchover": (SWITCHES, switch_over), "cut of the primary": (CUTS, cut_primary),
+FAULTS = {"switchover": (SWITCHES, switch_over),
+          "cut of the primary": (CUTS, functools.partial(cut_primary, with_leader=False)),
+          "cut of the primary and the store's leader": (CUTS, functools.partial(cut_primary, with_leader=True)),
           "kill -9 of the primary": (KILLS, kill_primary), "kill -9 of the store's leader": (KILLS, kill_leader)}
 
 

@@ -176,6 +176,14 @@ class OnHosts:
             return None if number is None else self.hosts[number]
         return net.wait_for("all members of the store name one leader", named, LED_S)
 
+    def move_leader(self, host: net.Host) -> None:
+        """Makes the member on this host the leader."""
+        leader = self.leader()
+        if leader is not host:
+            member = call(self.gateway(host), "maintenance/status", tls=self.tls)["header"]["member_id"]
+            call(self.gateway(leader), "maintenance/transfer-leadership", {"targetID": member}, self.tls)
+            net.wait_for("the leader of the store has moved", lambda: self.leader() is host, LED_S)
+
     def wait_until_current(self):
         """Waits until each member has all changes that any member has now."""
         def revisions():
