@@ -35,7 +35,10 @@ impl Copies {
     /// `left` lists the other remaining managers. Returns `false` until all of these managers have
     /// answered. If two logs are equally long, the manager with the higher id wins.
     pub(super) fn are_shorter(&mut self, log: LogEnd, me: NodeId, left: &[NodeId]) -> bool {
-        self.0.retain(|id, _| left.contains(id));
+        // A manager that has ended may have passed on its log after the others answered.
+        if self.0.keys().any(|id| !left.contains(id)) {
+            self.clear();
+        }
         for id in left {
             self.0.entry(*id).or_insert(Copy::Asked);
         }
@@ -103,6 +106,17 @@ mod tests {
         assert!(longest(&mut copies), "cy is in another cluster");
         assert!(copies.handle(OWN, ANN, status(OWN, 9)));
         assert!(!longest(&mut copies));
-        assert!(copies.are_shorter(until(8), BO, &[CY]), "ann is gone");
+    }
+
+    #[test]
+    fn all_are_asked_again_when_one_has_ended() {
+        let mut copies = Copies::default();
+        assert!(!copies.are_shorter(until(8), BO, &[ANN, CY]));
+        copies.handle(OWN, ANN, status(OWN, 9));
+        copies.handle(OWN, CY, status(OWN, 0));
+        let longest = |copies: &mut Copies| copies.are_shorter(until(8), BO, &[CY]);
+        assert!(!longest(&mut copies), "ann may have handed over to cy");
+        assert!(copies.handle(OWN, CY, status(OWN, 0)));
+        assert!(longest(&mut copies));
     }
 }
