@@ -99,8 +99,11 @@ def kill_leader(_, store):
 
 def cut_primary(town, store, with_leader):
     primary, timeline = town.primary(), town.timeline()
-    store.move_leader(primary.host if with_leader else next(host for host in store.hosts if host is not primary.host))
+    leader = primary.host if with_leader else next(host for host in store.hosts if host is not primary.host)
+    store.move_leader(leader)
     lab.pause(RENEWED_S)
+    if town.primary() is not primary or town.timeline() != timeline or store.leader() is not leader:
+        raise lab.FellShort("the primary or the store's leader has changed without a fault")
     if not primary.packages:
         # Only Patroni is cut off. The gateway of etcd also connects to this port.
         primary.host.nft(("output", f"meta skuid {databases.USER} tcp dport {stores.STORE_PORT} drop"))
