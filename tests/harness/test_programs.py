@@ -12,6 +12,7 @@ import unittest
 
 from tests.harness import runner
 from tests.harness.lab import REPO
+from tests.simulation import bootstrap, towns
 
 PROGRAMS = [program for folder in runner.FOLDERS.values() for program in runner.discover(REPO, folder)]
 SOURCES = {path: path.read_text() for folder in runner.FOLDERS.values() for path in (REPO / folder).rglob("*.py")}
@@ -50,6 +51,12 @@ class Programs(unittest.TestCase):
                 named.append(REPO / f"{module.replace('.', '/')}.py")
             missing = [file for file in named if not file.exists() and not self.is_generated(file)]
             self.assertEqual(missing, [], path)
+
+    def test_the_rust_tests_that_they_name_exist(self):
+        rust = "".join(path.read_text() for path in (REPO / "crates/managers/src").rglob("*.rs"))
+        tests = re.findall(r"#\[test\]\nfn (\w+)", rust)
+        named = [*bootstrap.RULES, *bootstrap.COUNTEREXAMPLES, *towns.KINDS, towns.MISTAKES]
+        self.assertEqual([name for name in named if not any(test.startswith(name) for test in tests)], [])
 
     def is_generated(self, file):
         ignored = [line[1:] for line in (REPO / ".gitignore").read_text().split() if line.startswith("/")]

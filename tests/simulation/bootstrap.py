@@ -14,14 +14,14 @@ import time
 from tests.harness import lab, verdict
 
 COUNTEREXAMPLES = {
-    "without_a_veto": "no veto",
-    "who_lets_go_by_itself": "release by timeout",
-    "where_most_are_enough": "majority instead of all",
-    "accepted_and_not_synced": "acceptance not synced",
-    "who_joins_while_bound": "joining while holding a slot",
+    "without_vetoes": "no veto",
+    "a_holder_that_gives_up_by_itself": "release by timeout",
+    "acceptance_by_a_majority_alone": "majority instead of all",
+    "an_acceptance_that_is_not_synced": "acceptance not synced",
+    "a_manager_that_joins_while_it_holds": "joining while holding a slot",
     "votes_counted_by_address": "votes counted by address",
 }
-RULES = ("two_clusters_are_never_created", "votes_counted_by_who_gave_them")
+RULES = ("two_clusters_are_never_created", "votes_counted_by_the_voters_id")
 
 
 def main(show):
