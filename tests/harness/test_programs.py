@@ -12,6 +12,7 @@ import unittest
 
 from tests.harness import runner
 from tests.harness.lab import REPO
+from tests.security import fuzz
 from tests.simulation import bootstrap, towns
 
 PROGRAMS = [program for folder in runner.FOLDERS.values() for program in runner.discover(REPO, folder)]
@@ -57,6 +58,10 @@ class Programs(unittest.TestCase):
         tests = re.findall(r"#\[test\]\nfn (\w+)", rust)
         named = [*bootstrap.RULES, *bootstrap.COUNTEREXAMPLES, *towns.KINDS, towns.MISTAKES]
         self.assertEqual([name for name in named if not any(test.startswith(name) for test in tests)], [])
+
+    def test_the_fuzzer_of_http_continues_in_long_runs_and_for_an_hour_at_most(self):
+        for spent, answered, further in [(600, 200_000, 2400), (600, 999_999, 600), (600, 0, 3600), (4000, 1, 200)]:
+            self.assertEqual(fuzz.further_s(spent, answered), further)
 
     def is_generated(self, file):
         ignored = [line[1:] for line in (REPO / ".gitignore").read_text().split() if line.startswith("/")]

@@ -17,8 +17,8 @@ from tests.harness import lab, verdict
 TARGETS = ("codec", "peer", "http", "authority", "files", "readback", "snapshot")
 LEAST_S = 600
 LEAST_REQUESTS = 1_000_000
-# The target `http` continues in runs of this length, until it has enough requests.
-FURTHER_S, FURTHER_RUNS_MAX = 200, 18
+# The target `http` continues until it has enough requests, or has run for this long in all.
+HTTP_S_MAX = LEAST_S + 3600
 
 
 def main(show):
@@ -35,13 +35,24 @@ def main(show):
     cores = os.cpu_count() or 1
     answered = sum(side_by_side(show, TARGETS[first:first + cores], seconds, env)
                    for first in range(0, len(TARGETS), cores))
-    further = 0
-    while answered < LEAST_REQUESTS and further < FURTHER_RUNS_MAX and seconds >= LEAST_S and not show.failures:
-        answered += side_by_side(show, ["http"], FURTHER_S, env)
-        further += 1
-    show.must(answered >= LEAST_REQUESTS, f"http: {answered:,} requests answered in {seconds + further * FURTHER_S} s; "
+    spent = seconds
+    while answered < LEAST_REQUESTS and LEAST_S <= spent < HTTP_S_MAX and not show.failures:
+        further = further_s(spent, answered)
+        answered += side_by_side(show, ["http"], further, env)
+        spent += further
+    show.must(answered >= LEAST_REQUESTS, f"http: {answered:,} requests answered in {spent} s; "
               f"at least {LEAST_REQUESTS:,}")
     show.must(seconds >= LEAST_S, f"{seconds} s each, at least {LEAST_S} s count")
+
+
+def further_s(spent: int, answered: int) -> int:
+    """The length of the next run of `http`: long enough for all missing requests, at the rate so far.
+
+    Each run starts slowly, because libFuzzer searches for leaks a thousand times before it
+    leaves that search to the exit. On a slow machine, a short run does little else.
+    """
+    needed = spent * (LEAST_REQUESTS - answered) // max(answered, 1)
+    return min(max(needed, LEAST_S), HTTP_S_MAX - spent)
 
 
 def side_by_side(show, targets, seconds, env):
