@@ -2,7 +2,7 @@
 
 An input of the target `http` has any number of requests. So this target itself counts
 those that the node has answered: a million at least. If ten minutes are not enough for
-them, the target continues with its corpus, for an hour at most.
+them, the target continues with its corpus, up to 70 minutes in all.
 
 `FUZZ_SECONDS` sets another duration. A run of less than ten minutes never passes.
 """
@@ -48,6 +48,7 @@ def main(show):
 def further_s(spent: int, answered: int) -> int:
     """The length of the next run of `http`: long enough for all missing requests, at the rate so far.
 
+    It has ten minutes at least, but does not go beyond `HTTP_S_MAX`.
     Each run starts slowly, because libFuzzer searches for leaks a thousand times before it
     leaves that search to the exit. On a slow machine, a short run does little else.
     """
