@@ -84,7 +84,7 @@ impl Auth {
 
     /// Whether users have ever been administered.
     pub fn is_used(&self) -> bool {
-        self.is_enabled || self.changes > 0 || self.bytes > 0
+        self.is_enabled || self.changes > 0 || !self.users.is_empty() || !self.roles.is_empty()
     }
 
     /// Whether clients must log in.

@@ -4,7 +4,7 @@ use dui_kv::{
     AUTH_BYTES_MAX, Auth, AuthChange, AuthError, Change, Command, CompactionRequest, Compare,
     DeleteRangeRequest, Grant, KeySet, Keys, LeaseGrantRequest, LeaseIds, LeaseRevokeRequest,
     Level, Membership, Operation, Permission, PermissionType, PutRequest, ROOT, RangeRequest,
-    RequestId, RequestOp, Rights, Span, Store, TxnRequest, User,
+    RequestId, RequestOp, Rights, Role, Span, Store, TxnRequest, User,
 };
 use proptest::prelude::*;
 
@@ -71,6 +71,17 @@ fn users_survive_a_snapshot_and_do_not_move_the_revision() {
     let token = store.auth().login("ann").unwrap();
     assert_eq!(copy.auth().logged_in(&token), store.auth().rights_of("ann"));
     assert!(copy.auth().logged_in(&token).is_some());
+}
+
+#[test]
+fn a_user_or_role_that_takes_no_bytes_survives_a_snapshot() {
+    for auth in [
+        Auth::of(false, 1, vec![User::default()], Vec::new()),
+        Auth::of(false, 1, Vec::new(), vec![Role::default()]),
+    ] {
+        let store = Store::default().with_auth(auth);
+        assert_eq!(sent(&store, 0), store);
+    }
 }
 
 #[test]
