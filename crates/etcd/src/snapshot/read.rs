@@ -3,7 +3,7 @@
 //! The bucket `key` has all versions in the order of their revisions. Only the last version of each
 //! key is kept, because a restore compacts the past anyway.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Seek, SeekFrom};
 
 use dui_kv::{ADOPTED_REVISION_MAX, AUTH_BYTES_MAX, AdoptedLease, Auth, Entry, Role, Store, User};
@@ -89,8 +89,9 @@ impl<F: Read + Seek> SnapshotFile<F> {
         let mut database = Database::open(&mut file, length - hash_bytes)?;
         let (mut found, mut buckets) = (Found::default(), BTreeMap::new());
         database.buckets(&mut |name, value, is_bucket| {
-            if is_bucket && BUCKETS.contains(&name) {
-                buckets.insert(name.to_vec(), value.to_vec());
+            let is_known = is_bucket && BUCKETS.contains(&name);
+            if is_known && buckets.insert(name.to_vec(), value.to_vec()).is_some() {
+                return Err(Damaged("two buckets have the same name"));
             }
             Ok(())
         })?;
@@ -111,6 +112,7 @@ impl<F: Read + Seek> SnapshotFile<F> {
             SHA256_OUTPUT_LEN => check_hash(&mut file, length - hash_bytes, progress)?,
             _ => return Err(Damaged("it ends in the middle of a page")),
         }
+        found.detach_orphans();
         let store = Store::of(found.revision, found.entries, &found.leases);
         let store = store.map_err(|_| Damaged("an entry or a lease has impossible numbers"))?;
         let auth = Auth::of(
@@ -148,18 +150,28 @@ impl Found {
                 self.auth_revision = value.try_into().map_or(0, u64::from_be_bytes);
             }
             (b"authUsers", _) => {
-                let user = User::decode(value);
+                let user = User::decode(value).ok().filter(|it| is_name(&it.name, key));
                 self.users
-                    .push(user.map_err(|_| Damaged("a user is not readable"))?);
+                    .push(user.ok_or(Damaged("a user is not readable"))?);
             }
             (b"authRoles", _) => {
-                let role = Role::decode(value);
+                let role = Role::decode(value).ok().filter(|it| is_name(&it.name, key));
                 self.roles
-                    .push(role.map_err(|_| Damaged("a role is not readable"))?);
+                    .push(role.ok_or(Damaged("a role is not readable"))?);
             }
             _ => {}
         }
         Ok(())
+    }
+
+    /// Etcd keeps a key whose lease is missing. So do we, but a store needs each lease to exist.
+    fn detach_orphans(&mut self) {
+        let ids: BTreeSet<i64> = self.leases.iter().map(|lease| lease.id).collect();
+        for entry in self.entries.values_mut() {
+            if !ids.contains(&entry.lease) {
+                entry.lease = 0;
+            }
+        }
     }
 
     /// `place` is the revision, `_`, the number within the revision, and `t` for a deletion.
@@ -179,6 +191,11 @@ impl Found {
         };
         Ok(())
     }
+}
+
+/// Etcd stores each user and role under its name, which is never empty.
+fn is_name(name: &str, key: &[u8]) -> bool {
+    !name.is_empty() && name.as_bytes() == key
 }
 
 fn revision_in(place: &[u8]) -> Result<i64, BadSnapshot> {

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use std::io::Cursor;
 
 use dui_kv::{
-    Change, Command, CompactionRequest, DeleteRangeRequest, Entry, Keys, LeaseGrantRequest,
-    PutRequest,
+    Auth, Change, Command, CompactionRequest, DeleteRangeRequest, Entry, Keys, LeaseGrantRequest,
+    PutRequest, Role, User,
 };
 use ring::digest::digest;
 
@@ -241,6 +241,53 @@ fn a_snapshot_is_read_back_with_revisions_versions_and_leases() {
 fn the_revision_of_a_store_without_keys_is_that_of_its_compaction() {
     let store = Store::default().continued_at(5_000);
     assert_eq!(read(&pages_of(&store)).unwrap().store.revision(), 5_000);
+}
+
+#[test]
+fn a_user_or_role_must_have_the_name_under_which_it_is_stored() {
+    let file = |user_name: &str, role_name: &str| {
+        let (user, mut role) = (User::new(user_name.into(), None), Role::default());
+        role.name = role_name.into();
+        pages_of(&Store::default().with_auth(Auth::of(false, 3, vec![user], vec![role])))
+    };
+    let good = file("annette", "shopper");
+    assert!(read(&good).unwrap().store.auth().user("annette").is_ok());
+    let renamed = |name: &[u8]| {
+        let mut bad = good.clone();
+        bad[good.windows(7).rposition(|it| it == name).unwrap()] ^= 2;
+        bad
+    };
+    for (bad, reason) in [
+        (renamed(b"annette"), "a user is not readable"),
+        (file("", "shopper"), "a user is not readable"),
+        (renamed(b"shopper"), "a role is not readable"),
+        (file("annette", ""), "a role is not readable"),
+    ] {
+        let why = read(&bad).unwrap_err().to_string();
+        assert!(why.contains(reason), "{why}");
+    }
+}
+
+#[test]
+fn a_bucket_cannot_replace_another() {
+    let mut file = pages_of(&Store::default());
+    let at = file.windows(9).position(|it| it == b"authRoles").unwrap();
+    file[at..at + 9].copy_from_slice(b"authUsers");
+    let why = read(&file).unwrap_err().to_string();
+    assert!(why.contains("two buckets have the same name"), "{why}");
+}
+
+#[test]
+fn a_key_whose_lease_is_missing_stays_without_a_lease() {
+    let source = store();
+    let entries = source.newest(Keys::ALL).map(|it| Entry::from(it.fields()));
+    let entries = entries.map(|it| (it.key.clone(), it)).collect();
+    let orphans = Store::of(source.revision(), entries, &[]).unwrap();
+    assert!(orphans.lease_keys(7).next().is_some());
+    let restored = read(&pages_of(&orphans)).unwrap().store;
+    assert_eq!(restored.lease_keys(7).count(), 0);
+    let count = |store: &Store| store.newest(Keys::ALL).count();
+    assert_eq!(count(&restored), count(&source));
 }
 
 #[test]
