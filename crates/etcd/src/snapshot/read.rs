@@ -137,9 +137,10 @@ impl Found {
         match (bucket, key) {
             (b"key", _) => self.add_version(key, value)?,
             (b"lease", _) => {
-                let lease = AdoptedLease::decode(value);
+                let lease = AdoptedLease::decode(value).ok();
+                let lease = lease.filter(|it| key == it.id.to_be_bytes());
                 self.leases
-                    .push(lease.map_err(|_| Damaged("a lease is not readable"))?);
+                    .push(lease.ok_or(Damaged("a lease is not readable"))?);
             }
             // A compaction can remove the deletion that had the newest revision.
             (b"meta", b"finishedCompactRev" | b"scheduledCompactRev") => {

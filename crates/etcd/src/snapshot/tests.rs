@@ -269,6 +269,19 @@ fn a_user_or_role_must_have_the_name_under_which_it_is_stored() {
 }
 
 #[test]
+fn a_lease_must_have_the_id_under_which_it_is_stored() {
+    let good = pages_of(&store());
+    let stored = [0, 0, 0, 0, 0, 0, 0, 7, 8, 7, 16, 60];
+    let key = good.windows(12).position(|it| it == stored).unwrap();
+    for id in [key + 7, key + 9] {
+        let mut bad = good.clone();
+        bad[id] ^= 1;
+        let why = read(&bad).unwrap_err().to_string();
+        assert!(why.contains("a lease is not readable"), "{why}");
+    }
+}
+
+#[test]
 fn a_bucket_cannot_replace_another() {
     let mut file = pages_of(&Store::default());
     let at = file.windows(9).position(|it| it == b"authRoles").unwrap();
