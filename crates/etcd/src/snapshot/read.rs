@@ -6,7 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Seek, SeekFrom};
 
-use dui_kv::{ADOPTED_REVISION_MAX, AUTH_BYTES_MAX, AdoptedLease, Auth, Entry, Role, Store, User};
+use dui_kv::{
+    ADOPTED_REVISION_MAX, AUTH_BYTES_MAX, AdoptedLease, Auth, Entry, Keys, Permission,
+    PermissionType, Role, Store, User,
+};
 use prost::Message;
 use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
 
@@ -157,8 +160,9 @@ impl Found {
             }
             (b"authRoles", _) => {
                 let role = Role::decode(value).ok().filter(|it| is_name(&it.name, key));
-                self.roles
-                    .push(role.ok_or(Damaged("a role is not readable"))?);
+                let mut role = role.ok_or(Damaged("a role is not readable"))?;
+                role.permissions = effective(&role.permissions);
+                self.roles.push(role);
             }
             _ => {}
         }
@@ -197,6 +201,30 @@ impl Found {
 /// Etcd stores each user and role under its name, which is never empty.
 fn is_name(name: &str, key: &[u8]) -> bool {
     !name.is_empty() && name.as_bytes() == key
+}
+
+/// What these permissions allow in etcd, with one permission for each range.
+///
+/// Etcd can have a range twice, and then allows what either of them does.
+fn effective(stored: &[Permission]) -> Vec<Permission> {
+    let (mut merged, mut places) = (Vec::<Permission>::new(), BTreeMap::new());
+    for permission in stored.iter().filter(|it| has_effect(it)) {
+        let range = (&permission.key, &permission.range_end);
+        let place = *places.entry(range).or_insert(merged.len());
+        match merged.get_mut(place) {
+            None => merged.push(permission.clone()),
+            Some(first) if first.kind == permission.kind => {}
+            Some(first) => first.set_kind(PermissionType::ReadWrite),
+        }
+    }
+    merged
+}
+
+/// Older versions of etcd store any range. An empty key allows nothing there, whatever the end is.
+fn has_effect(permission: &Permission) -> bool {
+    let keys = Keys::new(&permission.key, &permission.range_end);
+    let is_void = matches!(keys, Keys::Between(first, end) if first >= end);
+    !is_void && !permission.key.is_empty() && PermissionType::is_valid(permission.kind)
 }
 
 fn revision_in(place: &[u8]) -> Result<i64, BadSnapshot> {

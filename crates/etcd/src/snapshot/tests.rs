@@ -7,7 +7,7 @@ use std::io::Cursor;
 
 use dui_kv::{
     Auth, Change, Command, CompactionRequest, DeleteRangeRequest, Entry, Keys, LeaseGrantRequest,
-    PutRequest, Role, User,
+    Permission, PermissionType, PutRequest, Role, User,
 };
 use ring::digest::digest;
 
@@ -266,6 +266,40 @@ fn a_user_or_role_must_have_the_name_under_which_it_is_stored() {
         let why = read(&bad).unwrap_err().to_string();
         assert!(why.contains(reason), "{why}");
     }
+}
+
+#[test]
+fn a_role_keeps_the_rights_that_it_had_in_etcd() {
+    use PermissionType::{Read, ReadWrite, Write};
+    let allow = |kind, key: &str, end: &str| Permission::new(kind, key.into(), end.into());
+    let mut unknown = allow(Read, "c", "");
+    unknown.kind = 3;
+    let mut role = Role::default();
+    role.name = "app".into();
+    role.permissions = vec![
+        allow(ReadWrite, "", "\0"),
+        allow(Read, "", ""),
+        allow(Read, "\0", "\0"),
+        allow(Read, "a", ""),
+        allow(Write, "a", "b"),
+        allow(Read, "a", "b"),
+        allow(Read, "a", ""),
+        allow(Read, "c", ""),
+        unknown,
+        allow(Write, "d", "\0"),
+        allow(Read, "y", "y"),
+        allow(Read, "z", "y"),
+    ];
+    let file = pages_of(&Store::default().with_auth(Auth::of(false, 3, vec![], vec![role])));
+    let auth = SnapshotFile(Cursor::new(file)).read_auth().unwrap();
+    let expected = [
+        allow(Read, "\0", "\0"),
+        allow(Read, "a", ""),
+        allow(ReadWrite, "a", "b"),
+        allow(Read, "c", ""),
+        allow(Write, "d", "\0"),
+    ];
+    assert_eq!(auth.role("app").unwrap().permissions, expected);
 }
 
 #[test]
