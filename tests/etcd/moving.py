@@ -190,6 +190,28 @@ class Moving(unittest.TestCase):
         self.succeed(*etcdctl(place, "auth", "enable"))
         self.has_users(place, expected)
 
+    def test_a_role_that_has_a_range_twice_gets_the_rights_of_the_source(self):
+        (etcd, _), dui = self.etcd_with_users(), Flagged(self.stage, 1)
+        place = dui.places[dui.leader()]
+
+        def grant(store, kind):
+            self.succeed(*etcdctl(store, "role", "grant-permission", "app", kind, "config", "--prefix"))
+
+        def kinds(store):
+            granted = answer(store, "", "auth/role/get", {"role": "app"})["perm"]
+            return sorted(it.get("permType", "READ") for it in granted if it.get("range_end") == coded("confih"))
+
+        # Etcd replaces only the first permission with a key, and `app` has the single key `config` already.
+        grant(etcd, "write")
+        grant(etcd, "read")
+        self.assertEqual(kinds(etcd), ["READ", "WRITE"])
+        self.migrate(etcd, place)
+        self.assertEqual(kinds(place), ["READWRITE"])
+        grant(place, "read")
+        for _ in range(2):
+            self.migrate(etcd, place, "--back", "--replace")
+            self.assertEqual(kinds(etcd), ["READ"])
+
     def test_a_migration_of_a_prefix_or_without_root_copies_no_users(self):
         (etcd, _), dui = self.etcd_with_users(), Flagged(self.stage, 1)
         self.succeed(*etcdctl(etcd, "role", "grant-permission", "all", "read", "", "--prefix"))

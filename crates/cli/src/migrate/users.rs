@@ -3,15 +3,16 @@
 //! Etcd's API does not show the hashes of passwords, so they are read from a snapshot. It does
 //! accept a hash in place of a new password, and so does dui.
 
+use std::collections::BTreeSet;
 use std::io::Write;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use dui_client::Error;
 use dui_etcd::SnapshotFile;
-use dui_node::kv::{Auth, Permission, Role, User};
-use serde::Deserialize;
+use dui_node::kv::{Auth, Permission, PermissionType, Role, User};
 use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::gateway::Gateway;
@@ -28,7 +29,49 @@ struct Listed {
     users: Vec<String>,
     roles: Vec<String>,
     enabled: bool,
-    perm: Vec<Value>,
+    perm: Vec<Granted>,
+}
+
+/// A permission in the JSON of etcd's gateway.
+#[derive(Default, Deserialize, PartialEq, Serialize)]
+#[serde(default)]
+struct Granted {
+    #[serde(rename = "permType")]
+    kind: Kind,
+    key: String,
+    range_end: String,
+}
+
+#[derive(Default, Deserialize, PartialEq, Serialize)]
+#[serde(rename_all = "UPPERCASE")]
+enum Kind {
+    #[default]
+    Read,
+    Write,
+    ReadWrite,
+    /// A store keeps any number as a kind, but such a permission allows nothing.
+    #[serde(untagged)]
+    Unknown(i32),
+}
+
+impl Granted {
+    fn of(permission: &Permission) -> Self {
+        let kind = match PermissionType::try_from(permission.kind) {
+            Ok(PermissionType::Read) => Kind::Read,
+            Ok(PermissionType::Write) => Kind::Write,
+            Ok(PermissionType::ReadWrite) => Kind::ReadWrite,
+            Err(_) => Kind::Unknown(permission.kind),
+        };
+        Self {
+            kind,
+            key: encoded(&permission.key),
+            range_end: encoded(&permission.range_end),
+        }
+    }
+
+    fn range(&self) -> (&str, &str) {
+        (&self.key, &self.range_end)
+    }
 }
 
 #[derive(Deserialize)]
@@ -101,24 +144,20 @@ async fn write_role(role: &Role, to: &Gateway) -> Result<(), Error> {
     let name = &role.name;
     add(to, "auth/role/add", json!({"name": name})).await?;
     let had: Listed = to.ask("auth/role/get", &json!({"role": name})).await?;
-    let wanted: Vec<Value> = role.permissions.iter().map(permission).collect();
-    let range =
-        |it: &Value| ["key", "range_end"].map(|end| it[end].as_str().unwrap_or("").to_owned());
-    let mut others: Vec<_> = had.perm.iter().map(range).collect();
-    others.retain(|other| !wanted.iter().any(|it| range(it) == *other));
-    others.dedup();
-    for [key, range_end] in others {
+    let wanted: Vec<Granted> = role.permissions.iter().map(Granted::of).collect();
+    // Etcd may add a permission beside one for the same range, so a grant cannot take a right away.
+    let unwanted = had.perm.iter().filter(|it| !wanted.contains(it));
+    let revoked: BTreeSet<_> = unwanted.map(Granted::range).collect();
+    for (key, range_end) in &revoked {
         let request = json!({"role": name, "key": key, "range_end": range_end});
         tell(to, "auth/role/revoke", request).await?;
     }
-    for perm in wanted {
-        tell(to, "auth/role/grant", json!({"name": name, "perm": perm})).await?;
+    for perm in &wanted {
+        if !had.perm.contains(perm) || revoked.contains(&perm.range()) {
+            tell(to, "auth/role/grant", json!({"name": name, "perm": perm})).await?;
+        }
     }
     Ok(())
-}
-
-fn permission(it: &Permission) -> Value {
-    json!({"permType": it.kind, "key": encoded(&it.key), "range_end": encoded(&it.range_end)})
 }
 
 async fn write_user(user: &User, password: &str, to: &Gateway) -> Result<(), Error> {
