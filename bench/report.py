@@ -151,7 +151,7 @@ def run(result: Result) -> str:
     if versions := [*result.versions, *result.peers.values()]:
         names = [""] * len(result.versions) + [f"{name}: " for name in result.peers]
         lines.append(", ".join(name + code(version) for name, version in zip(names, versions, strict=True)) + ".")
-    lines.append(f"Conditions and goals: {'; '.join(result.conditions)}.")
+    lines.append(f"Conditions and goals: {'; '.join(it.removesuffix('.') for it in result.conditions)}.")
     lines += [f"Failed: {code(failure)}" for failure in result.failures]
     return f"### Run of {result.name}\n\n" + "\n".join(f"- {line}" for line in lines)
 
