@@ -3,9 +3,9 @@
 //! The target runs a real node. The input is all the data that a client sends on one connection.
 //! This connection goes to the node's client port. The node requires a token, and no input contains
 //! this token. So the node reads the headers of each request, and refuses the request. The
-//! exceptions are the few paths that need no token. If the node answers the last request with 401,
-//! the fuzz target sends the input many times on a second connection. This tests how the node
-//! handles several requests on the same connection.
+//! exceptions are the dashboard and the few paths that need no token. If the node answers the last
+//! request with 401, the fuzz target sends the input many times on a second connection. This tests
+//! how the node handles several requests on the same connection.
 //!
 //! Two things make this fuzz target fast. First, the node runs on the fuzzer's thread, so
 //! the system does not have to switch threads for each input. Second, the node is the
@@ -31,7 +31,13 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::yield_now;
 
 /// Substrings that identify the paths that need no token.
-const OPEN: [&str; 3] = ["/version", "/health", "/auth/"];
+const OPEN: [&str; 5] = ["/version", "/health", "/livez", "/readyz", "/auth/"];
+
+/// Headers that only the dashboard sends: with its files, and with the redirect to it.
+const DASHBOARD: [&str; 2] = [
+    "content-security-policy: default-src 'none'; script-src 'self';",
+    "location: ui/",
+];
 
 /// The longest time to wait until the node under test becomes the leader.
 const START_MAX: Duration = Duration::from_secs(9);
@@ -103,7 +109,7 @@ fuzz_target!(|sent: &[u8]| {
     }
 });
 
-/// Sends these bytes on a new connection, and checks that each answer is an error. Returns
+/// Sends these bytes on a new connection, and checks that no answer gives data away. Returns
 /// `true` if the node parsed the last request and rejected it with 401 (no valid token).
 fn refuses(sent: &[u8]) -> bool {
     let answers = SERVER.runtime.block_on(exchange(sent));
@@ -111,15 +117,22 @@ fn refuses(sent: &[u8]) -> bool {
         String::from_utf8_lossy(sent),
         String::from_utf8_lossy(&answers),
     );
-    let statuses: Vec<&str> = statuses(&answers).collect();
-    count(statuses.len());
+    let responses: Vec<&str> = responses(&answers).collect();
+    count(responses.len());
     if OPEN.iter().any(|path| sent.contains(path)) {
         return false;
     }
-    for status in &statuses {
-        assert!(status.starts_with('4'), "{answers}");
+    for response in &responses {
+        let is_fine = response.starts_with('4') || is_dashboard(response);
+        assert!(is_fine, "{answers}");
     }
-    statuses.last().is_some_and(|status| *status == "401")
+    responses.last().is_some_and(|it| it.starts_with("401"))
+}
+
+/// Judges the response and not the request, so a path such as `/ui/../v1/members` is checked too.
+fn is_dashboard(response: &str) -> bool {
+    let mut head = response.lines().take_while(|line| !line.is_empty());
+    head.any(|line| DASHBOARD.iter().any(|header| line.starts_with(header)))
 }
 
 /// Sends these bytes on a new connection, and returns everything that the node sends.
@@ -141,12 +154,12 @@ async fn exchange(sent: &[u8]) -> Vec<u8> {
     answers
 }
 
-/// Returns the status code of each HTTP response in `answers`. An error message can also
+/// Returns each HTTP response in `answers`, from its status code on. An error message can also
 /// contain `HTTP/1.`. Such a match is skipped, because no status code follows it.
-fn statuses(answers: &str) -> impl Iterator<Item = &str> {
+fn responses(answers: &str) -> impl Iterator<Item = &str> {
     let versions = answers.split("HTTP/1.").skip(1);
-    let behind = versions.filter_map(|rest| rest.get(2..5));
-    behind.filter(|status| status.bytes().all(|byte| byte.is_ascii_digit()))
+    let behind = versions.filter_map(|rest| rest.get(1..)?.strip_prefix(' '));
+    behind.filter(|rest| rest.bytes().take_while(u8::is_ascii_digit).count() == 3)
 }
 
 /// Adds `requests` to the count of answered requests. Logs the count periodically for the
