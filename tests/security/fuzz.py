@@ -40,7 +40,7 @@ def main(show):
         further = further_s(spent, answered)
         answered += side_by_side(show, ["http"], further, env)
         spent += further
-    show.must(answered >= LEAST_REQUESTS, f"http: {answered:,} requests answered in {spent} s; "
+    show.must(answered >= LEAST_REQUESTS, f"http: {answered:,} requests answered within {spent} s; "
               f"at least {LEAST_REQUESTS:,}")
     show.must(seconds >= LEAST_S, f"{seconds} s each, at least {LEAST_S} s count")
 
