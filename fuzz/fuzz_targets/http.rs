@@ -22,7 +22,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use dui_api::{App, Port, Role, Settings, Token, Tokens, serve};
+use dui_etcd::Etcd;
 use dui_node::{Node, Options, Provider};
+use http::Uri;
 use libfuzzer_sys::fuzz_target;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -30,8 +32,12 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::yield_now;
 
-/// Substrings that identify the paths that need no token.
-const OPEN: [&str; 5] = ["/version", "/health", "/livez", "/readyz", "/auth/"];
+/// The calls of etcd's gateway that need no token, after `/v3/` or its older forms.
+const OPEN_CALLS: [&str; 2] = ["auth/authenticate", "auth/status"];
+
+/// How the status begins if an answer has no data: "continue", a refusal, or the hint for a call
+/// of etcd that dui does not have.
+const NO_DATA: [&str; 3] = ["100", "4", "501"];
 
 /// Headers that only the dashboard sends: with its files, and with the redirect to it.
 const DASHBOARD: [&str; 2] = [
@@ -119,14 +125,24 @@ fn refuses(sent: &[u8]) -> bool {
     );
     let responses: Vec<&str> = responses(&answers).collect();
     count(responses.len());
-    if OPEN.iter().any(|path| sent.contains(path)) {
+    // A request for an open path excuses one answer, and not those to other requests beside it.
+    let open = sent.split(' ').filter(|word| is_open(word)).count();
+    let is_harmless =
+        |it: &str| NO_DATA.iter().any(|code| it.starts_with(code)) || is_dashboard(it);
+    let served = responses.iter().filter(|it| !is_harmless(it)).count();
+    assert!(served <= open, "{answers}");
+    open == 0 && responses.last().is_some_and(|it| it.starts_with("401"))
+}
+
+/// Whether a request for this target needs no token.
+fn is_open(target: &str) -> bool {
+    let before_query = target.split(['?', '#']).next().unwrap_or_default();
+    let Ok(uri) = before_query.parse::<Uri>() else {
         return false;
-    }
-    for response in &responses {
-        let is_fine = response.starts_with('4') || is_dashboard(response);
-        assert!(is_fine, "{answers}");
-    }
-    responses.last().is_some_and(|it| it.starts_with("401"))
+    };
+    let versioned = uri.path().strip_prefix("/v3");
+    let call = versioned.and_then(|rest| rest.split_once('/'));
+    Etcd::is_page(uri.path()) || call.is_some_and(|(_, call)| OPEN_CALLS.contains(&call))
 }
 
 /// Judges the response and not the request, so a path such as `/ui/../v1/members` is checked too.
