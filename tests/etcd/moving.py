@@ -1,10 +1,12 @@
 """Moves the data of a real etcd into dui and back: by `dui migrate`, and by snapshots. Users and roles move too."""
 
 import base64
+import http.server
 import json
 import shutil
 import signal
 import subprocess
+import threading
 import unittest
 
 from tests.harness import lab, net, nodes, peers, stores, story
@@ -75,6 +77,25 @@ class Flagged(stores.Dui):
 
     def command(self, number):
         return [*super().command(number), *(flag.format(self.ports[number]) for flag in self.flags)]
+
+
+class LosesRevocations(http.server.BaseHTTPRequestHandler):
+    """Passes requests on to `server.etcd`, but drops the first answer to each kind of revocation."""
+
+    def do_POST(self):
+        request = self.rfile.read(int(self.headers["Content-Length"]))
+        status, body = nodes.ask(self.server.etcd, "POST", self.path, request)
+        if self.path.endswith("/revoke") and self.path not in self.server.lost:
+            self.server.lost.add(self.path)
+            return
+        self.send_response(status)
+        self.send_header("Content-Type", "application/json")
+        self.send_header("Connection", "close")
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, *_):
+        pass
 
 
 class Moving(unittest.TestCase):
@@ -211,6 +232,22 @@ class Moving(unittest.TestCase):
         for _ in range(2):
             self.migrate(etcd, place, "--back", "--replace")
             self.assertEqual(kinds(etcd), ["READ"])
+
+    def test_users_are_copied_although_the_answers_to_revocations_are_lost(self):
+        (etcd, expected), dui = self.etcd_with_users(), Flagged(self.stage, 1)
+        place = dui.places[dui.leader()]
+        self.migrate(etcd, place)
+        for command in ("role grant-permission app readwrite config", "user grant-role app all"):
+            self.succeed(*etcdctl(etcd, *command.split()))
+        with http.server.ThreadingHTTPServer(("127.0.0.1", 0), LosesRevocations) as link:
+            link.etcd, link.lost = etcd, set()
+            threading.Thread(target=link.serve_forever).start()
+            try:
+                self.migrate(f"127.0.0.1:{link.server_port}", place, "--back", "--replace")
+            finally:
+                link.shutdown()
+        self.assertEqual(link.lost, {"/v3/auth/role/revoke", "/v3/auth/user/revoke"})
+        self.assertEqual(accounts(etcd), expected)
 
     def test_a_migration_of_a_prefix_or_without_root_copies_no_users(self):
         (etcd, _), dui = self.etcd_with_users(), Flagged(self.stage, 1)

@@ -150,7 +150,7 @@ async fn write_role(role: &Role, to: &Gateway) -> Result<(), Error> {
     let revoked: BTreeSet<_> = unwanted.map(Granted::range).collect();
     for (key, range_end) in &revoked {
         let request = json!({"role": name, "key": key, "range_end": range_end});
-        tell(to, "auth/role/revoke", request).await?;
+        revoke(to, "auth/role/revoke", request).await?;
     }
     for perm in &wanted {
         if !had.perm.contains(perm) || revoked.contains(&perm.range()) {
@@ -169,7 +169,7 @@ async fn write_user(user: &User, password: &str, to: &Gateway) -> Result<(), Err
         tell(to, "auth/user/grant", json!({"user": name, "role": role})).await?;
     }
     for role in had.roles.iter().filter(|role| !user.roles.contains(role)) {
-        tell(to, "auth/user/revoke", json!({"name": name, "role": role})).await?;
+        revoke(to, "auth/user/revoke", json!({"name": name, "role": role})).await?;
     }
     let request = json!({"name": name, "hashedPassword": encoded(&user.hash)});
     tell(to, "auth/user/changepw", request).await
@@ -177,8 +177,19 @@ async fn write_user(user: &User, password: &str, to: &Gateway) -> Result<(), Err
 
 /// Adds a user or a role, unless it exists.
 async fn add(to: &Gateway, method: &str, request: Value) -> Result<(), Error> {
-    match tell(to, method, request).await {
-        Err(Error::Etcd { code, why, .. }) if code == REFUSED && why.ends_with("exists") => Ok(()),
+    unless_done(tell(to, method, request).await, "already exists")
+}
+
+/// Takes a permission or a role away, unless it is gone. It is gone if the answer to an earlier
+/// attempt was lost. Etcd 3.6 also lists a permission for the role `root` that it does not store.
+async fn revoke(to: &Gateway, method: &str, request: Value) -> Result<(), Error> {
+    unless_done(tell(to, method, request).await, "is not granted")
+}
+
+/// Ignores a refusal with these words, which say that there is nothing to do.
+fn unless_done(told: Result<(), Error>, words: &str) -> Result<(), Error> {
+    match told {
+        Err(Error::Etcd { code, why, .. }) if code == REFUSED && why.contains(words) => Ok(()),
         told => told,
     }
 }
