@@ -79,13 +79,13 @@ class Flagged(stores.Dui):
         return [*super().command(number), *(flag.format(self.ports[number]) for flag in self.flags)]
 
 
-class LosesRevocations(http.server.BaseHTTPRequestHandler):
-    """Passes requests on to `server.etcd`, but drops the first answer to each kind of revocation."""
+class LosesAnswers(http.server.BaseHTTPRequestHandler):
+    """Passes requests on to `server.etcd`, but drops the first answer to each method."""
 
     def do_POST(self):
         request = self.rfile.read(int(self.headers["Content-Length"]))
         status, body = nodes.ask(self.server.etcd, "POST", self.path, request)
-        if self.path.endswith("/revoke") and self.path not in self.server.lost:
+        if self.path not in self.server.lost:
             self.server.lost.add(self.path)
             return
         self.send_response(status)
@@ -233,21 +233,22 @@ class Moving(unittest.TestCase):
             self.migrate(etcd, place, "--back", "--replace")
             self.assertEqual(kinds(etcd), ["READ"])
 
-    def test_users_are_copied_although_the_answers_to_revocations_are_lost(self):
+    def test_users_are_copied_although_answers_are_lost(self):
         (etcd, expected), dui = self.etcd_with_users(), Flagged(self.stage, 1)
         place = dui.places[dui.leader()]
         self.migrate(etcd, place)
+        self.succeed(*etcdctl(place, "auth", "enable"))
         for command in ("role grant-permission app readwrite config", "user grant-role app all"):
             self.succeed(*etcdctl(etcd, *command.split()))
-        with http.server.ThreadingHTTPServer(("127.0.0.1", 0), LosesRevocations) as link:
+        with http.server.ThreadingHTTPServer(("127.0.0.1", 0), LosesAnswers) as link:
             link.etcd, link.lost = etcd, set()
             threading.Thread(target=link.serve_forever).start()
             try:
-                self.migrate(f"127.0.0.1:{link.server_port}", place, "--back", "--replace")
+                self.migrate(f"127.0.0.1:{link.server_port}", place, "--back", "--replace", *self.token_file(place))
             finally:
                 link.shutdown()
-        self.assertEqual(link.lost, {"/v3/auth/role/revoke", "/v3/auth/user/revoke"})
-        self.assertEqual(accounts(etcd), expected)
+        self.assertLess({"/v3/auth/role/revoke", "/v3/auth/user/revoke", "/v3/auth/enable"}, link.lost)
+        self.has_users(etcd, expected)
 
     def test_a_migration_of_a_prefix_or_without_root_copies_no_users(self):
         (etcd, _), dui = self.etcd_with_users(), Flagged(self.stage, 1)

@@ -137,7 +137,11 @@ pub(super) async fn is_closed(store: &Gateway) -> bool {
 }
 
 pub(super) async fn enable(to: &Gateway) -> Result<(), Error> {
-    tell(to, "auth/enable", json!({})).await
+    match tell(to, "auth/enable", json!({})).await {
+        // The store demands a login, so an earlier attempt has worked, and its answer was lost.
+        Err(Error::Etcd { why, .. }) if why.ends_with("user name is empty") => Ok(()),
+        told => told,
+    }
 }
 
 async fn write_role(role: &Role, to: &Gateway) -> Result<(), Error> {
