@@ -21,6 +21,8 @@ status --json; status --cluster --json; members --json; members -o jsonl; why an
 leader --json; managers --json; views --json; keys --json; health; health --ready; backup backup
 put k 1 --consistent --json; put k 2 --consistent --if-absent; get k --consistent --json; list --consistent --json
 lease grant 1h --json; lease list --json; lock job -- false; locks --json; elections --json
+rights --json; backup --verify backup
+service register web --port 80 --tag v2 --ttl 1h; service heartbeat web-80; services --json; services web --json
 context add lab --addr 127.0.0.1:7777; context ls --json; context rm lab
 sim --nodes 5 --json; members --addr 127.0.0.1:1; health --addr 127.0.0.1:1; run --key-file missing
 """
@@ -30,6 +32,13 @@ POST /v1/batch {"operations":[{"op":"put","key":"e","value":"5"},{"op":"get","ke
 POST /v1/recover?abandon_founding=true; GET /version; GET /health
 POST /v3/kv/put {"key":"eA==","value":"eQ=="}; POST /v3/kv/range {"key":"eA=="}; POST /v3beta/kv/range {"key":"eA=="}
 POST /v3/lease/grant {"TTL":60}; POST /v3/cluster/member/list {}; POST /v3/maintenance/status {}
+"""
+# Consul's routes and etcd's Auth API. A release that refuses one of them does not know it yet.
+LATER_REQUESTS = """
+GET /v1/catalog/services; GET /v1/catalog/service/web; GET /v1/catalog/nodes; GET /v1/catalog/datacenters
+GET /v1/health/service/web; GET /v1/health/checks/web; GET /v1/health/state/any; GET /v1/status/leader
+GET /v1/agent/self; GET /v1/agent/members; GET /v1/agent/services; GET /v1/agent/checks
+POST /v3/auth/status {}; POST /v3/auth/role/add {"name":"shop"}; POST /v3/auth/role/list {}
 """
 WRONG_USAGE = 2
 
@@ -42,10 +51,11 @@ def facts(binary: str, cluster: nodes.Cluster, home: pathlib.Path) -> Iterator[s
         if done.returncode != WRONG_USAGE:
             yield f"exit dui {typed}: {done.returncode}"
             yield from fields(f"dui {typed} ", done.stdout)
-    for request in re.split("; |\n", REQUESTS.strip()):
+    later = re.split("; |\n", LATER_REQUESTS.strip())
+    for request in re.split("; |\n", REQUESTS.strip()) + later:
         method, path, *body = request.split()
         status, text = nodes.ask(node.client, method, path, "".join(body), {"Content-Type": "application/json"})
-        if status != 404 or path.startswith("/v1/"):
+        if status == 200 or request not in later and (status != 404 or path.startswith("/v1/")):
             yield f"status {method} {path}: {status}"
             yield from fields(f"{method} {path} ", text.decode())
     yield from events(cluster, node)

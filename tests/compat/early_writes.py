@@ -8,9 +8,9 @@ from a snapshot. So in that case the cluster must refuse the requests by name, a
 import concurrent.futures
 import json
 
-from tests.compat.rolling import raised
+from tests.compat.rolling import wait_newest_version
 from tests.harness import lab
-from tests.robustness.fleet import eventually, name
+from tests.robustness.fleet import name
 
 PUTS = 12_000
 ACQUIRE = "/v1/locks/early/acquire?lease="
@@ -32,7 +32,7 @@ def play(fleet, release, new):
         fleet.show.must(len(named) == early.count, said)
     fleet.restart(third, new)
     early.must_be_kept(third)
-    eventually("the cluster version rises", lambda: raised(fleet))
+    wait_newest_version(fleet)
     if not early.revisions:
         late = Requests(fleet, third)
         late.must_be_accepted("after the last upgrade")

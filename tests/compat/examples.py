@@ -9,12 +9,13 @@ import os
 import pathlib
 import re
 import shutil
+import signal
 import subprocess
 
 from tests.compat import build
 from tests.compat.releases import RELEASES, Release
 from tests.harness import lab, net, nodes, verdict
-from tests.robustness.fleet import binary
+from tests.robustness.fleet import binary, eventually
 
 Argv = list[str | pathlib.Path]
 NAMES = ("ann", "bo", "cy")
@@ -26,6 +27,7 @@ RUNS = {
     "failover": (["1", "127.0.0.1:7000", NODE], r"[1-9]\d* changes, the slowest took \d+ ms\n"),
     "lock": ([NODE, "nightly", "printenv", "DUI_TOKEN_REVISION"], r"[1-9]\d*\n"),
     "many_lives": (["3"], r"3 nodes: \d+ KiB\n"),
+    "service": ([], r"the color is now red\ntoken \d+ paints: true\nthe primary is 10\.0\.0\.7:5432\n"),
     "two_nodes": ([], r"(?s).*bo left, 1 of 1 peers confirmed\n.*: bo left\n"),
 }
 
@@ -39,6 +41,17 @@ def succeeds(show: verdict.Show, what: str, argv: Argv, pattern: str = "(?s).*",
     holds = done.returncode == 0 and re.fullmatch(pattern, done.stdout) is not None
     show.must(holds, what if holds else f"{what}: exit code {done.returncode}\n{done.stdout}{done.stderr}")
     return holds
+
+
+def serves(show: verdict.Show, what: str, argv: Argv) -> None:
+    """For an example that prints the address of etcd's API, and runs until ^C."""
+    out = show.dir / f"{len(show.processes)}.out"
+    out.touch()
+    process = show.spawn(argv, out=str(out))
+    address = net.wait_for(f"{what}: an address", lambda: re.fullmatch(r"http://(.*)\n", out.read_text()), 60)[1]
+    eventually(f"{what}: a put", lambda: nodes.ask(address, "POST", "/v3/kv/put", '{"key":"YQ=="}')[0] == 200)
+    process.signal(signal.SIGINT)
+    show.must(process.wait(60) == 0, what)
 
 
 def crates() -> list[str]:
@@ -112,6 +125,9 @@ def play(show: verdict.Show, old: str, languages: dict[str, dict[str, Argv]]) ->
     for language, programs in languages.items():
         show.must(bool(programs), f"{language}: {len(programs)} examples")
         for name, argv in programs.items():
+            if name == "etcd":
+                serves(show, f"{language}: {name} runs", argv)
+                continue
             arguments, pattern = runs[name]
             succeeds(show, f"{language}: {name} runs", [*argv, *arguments], pattern)
     cluster.end()

@@ -3,22 +3,31 @@
     python3 -m tests.compat.make_fixtures
 
 Existing fixtures stay as they are. To make one again, remove its directory.
+
+A fixture has the formats that its release leaves on a disk. b017cf02 raises the cluster version from 1 or 2
+straight to 5, so no release has written a Raft file of format 3 or 4. `b017cf02-migrated` has the records that
+came with version 4, and `b017cf02-upgraded` has files of formats 2 and 5 side by side.
 """
 
 import json
 import shutil
+import signal
 import tarfile
 
-from tests.compat import contents
-from tests.compat.releases import FIXTURES, RELEASES
-from tests.harness import faults, lab, net
+from tests.compat import accounts, contents, instances
+from tests.compat.releases import FIXTURES, RELEASES, Release
+from tests.harness import faults, lab, net, stores
 from tests.robustness import nested, snapshots
-from tests.robustness.fleet import Fleet, require
+from tests.robustness.fleet import Fleet, eventually, require
+
+# The paths to read, by the kind of data.
+Paths = dict[str, list[str]]
 
 
 def main():
     wanted = [(release.commit, release, everything) for release in RELEASES]
     wanted.append((f"{RELEASES[1].commit}-nested", RELEASES[1], nested_transactions))
+    wanted += [(f"{RELEASES[2].commit}-{fill.__name__}", RELEASES[2], fill) for fill in (migrated, upgraded)]
     missing = [(name, release, fill) for name, release, fill in wanted if not (FIXTURES / name).exists()]
     # A build can need the network, so it comes before the first namespace.
     binaries = {release: release.binary(print) for _, release, _ in missing}
@@ -37,13 +46,25 @@ def make(stage, release, fill):
     fleet = Fleet(stage, net.hosts(stage, 1), 1, wrap=in_the_past)
     (host,), out = fleet.hosts, stage.dir / "fixture"
     out.mkdir()
+    if fill is upgraded:
+        shutil.unpack_archive(FIXTURES / RELEASES[1].commit / "data.tar.xz", fleet.directory(host))
     fleet.begin()
     answers = {kind: contents.read(fleet, host, paths) for kind, paths in fill(fleet, release).items()}
     answers["leader"] = fleet.get(host, "/v1/leader")
     answers["views"] = fleet.get(host, "/v1/views")["views"]
     answers["revision"] = fleet.get(host, "/v1/consistent")["revision"] if release.has_consistent_entries else 1
+    flags = []
+    if release.has_users and fill is everything:
+        node, token = fleet.node(host), stage.dir / "root.token"
+        instances.write(node)
+        answers["services"] = instances.read(node)
+        accounts.enable(node)
+        answers["accounts"] = accounts.read(node)
+        token.touch(0o600)
+        token.write_text(node.headers["Authorization"].removeprefix("Bearer "))
+        flags = ["--token-file", token]
     (out / "answers.json").write_text(json.dumps(answers, indent=1) + "\n")
-    fleet.succeed(host, "backup", out / "backup")
+    fleet.succeed(host, "backup", out / "backup", *flags)
     fleet.stop(host)
     with tarfile.open(out / "data.tar.xz", "w:xz") as archive:
         archive.add(fleet.directory(host), ".")
@@ -57,9 +78,15 @@ def in_the_past(argv):
 
 def everything(fleet, release):
     """Every kind of data, once in the snapshot and once in the log after it."""
-    before = contents.write(fleet, release, "snapshot")
+
+    def write(part: str) -> Paths:
+        if release.has_users:
+            accounts.write(fleet.node(fleet.leader()), part)
+        return contents.write(fleet, release, part)
+
+    before = write("snapshot")
     snapshots.force(fleet, snapshots.many_records)
-    after = contents.write(fleet, release, "log")
+    after = write("log")
     if release.has_consistent_entries:
         after["consistent"].append("/v1/leases")
     return {kind: before[kind] + after[kind] for kind in before}
@@ -70,6 +97,33 @@ def nested_transactions(fleet, release):
     answer = nested.send(fleet.hosts[0], nested.LEVELS_UNREADABLE, "log/deep")
     require(answer[0] == nested.OK, f"the release refuses the request: {answer}")
     return contents.write(fleet, release, "log")
+
+
+def migrated(fleet: Fleet, release: Release) -> Paths:
+    """The records of `dui migrate`, and more data after them. The source is a manager of another cluster."""
+    (host,), stage = fleet.hosts, fleet.show
+    flags = ["--cluster", "source", "--discovery", "none", "--client-port", 2379, "--peer-port", 2380]
+    stage.spawn(host.inside(stage.binary, "run", *flags, "--health-port", 2381))
+    source = ["--consistent", "--addr", "127.0.0.1:2379"]
+    eventually("the source leads", lambda: fleet.dui(host, "put", "moved/text", "old", *source).returncode == 0)
+    fleet.succeed(host, "put", "moved/text", "new", *source)
+    with host.entered():
+        stores.call(source[-1], "lease/grant", {"ID": 7, "TTL": 30 * 86_400})
+        stores.call(source[-1], "kv/put", {"key": accounts.coded("moved/leased"), "lease": 7})
+    moving = stores.Running(stage, host.inside(stage.binary, "migrate", "etcd", source[-1], "--json"))
+    require([moving.result()["phase"] for _ in range(2)] == ["copied", "follows"], "the migration does not follow")
+    moving.process.signal(signal.SIGTERM)
+    require(moving.process.wait(60) == 0, f"the migration has failed: {moving.log.read_text()}")
+    paths = contents.write(fleet, release, "log")
+    paths["consistent"].append("/v1/consistent?prefix=moved/")
+    return paths
+
+
+def upgraded(fleet: Fleet, release: Release) -> Paths:
+    """The data directory of 8f292eb4 after an upgrade, before the next snapshot."""
+    fleet.wait_event(fleet.hosts[0], "cluster_version_raised")
+    earlier = json.loads((FIXTURES / RELEASES[1].commit / "answers.json").read_text())
+    return {kind: [*earlier[kind], *paths] for kind, paths in contents.write(fleet, release, "upgraded").items()}
 
 
 if __name__ == "__main__":

@@ -8,6 +8,8 @@ from tests.compat import build
 from tests.robustness import snapshots
 
 FIXTURES = pathlib.Path(__file__).with_name("fixtures")
+# The newest cluster version that this build knows. `upgrade` fails if a cluster ends at another one.
+CLUSTER_VERSION = 5
 
 
 class Release(typing.NamedTuple):
@@ -17,6 +19,16 @@ class Release(typing.NamedTuple):
     @property
     def has_consistent_entries(self):
         return self.cluster_version >= 2
+
+    @property
+    def has_users(self) -> bool:
+        """Services came with the same release."""
+        return self.cluster_version >= 5
+
+    @property
+    def is_behind(self) -> bool:
+        """Whether an upgrade to this build raises the cluster version."""
+        return self.cluster_version < CLUSTER_VERSION
 
     @property
     def batch(self):
@@ -33,4 +45,4 @@ class Release(typing.NamedTuple):
         return str(build.binary(self.commit))
 
 
-RELEASES = [Release("4ec9aad4", 1), Release("8f292eb4", 2)]
+RELEASES = [Release("4ec9aad4", 1), Release("8f292eb4", 2), Release("b017cf02", 5)]

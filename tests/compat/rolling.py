@@ -1,19 +1,19 @@
 """Rolling: three managers and a worker are upgraded from a release, one at a time and under load.
 
 Each build leads, and sends a snapshot to the other one. A manager returns to the release before the cluster
-version rises. After the rise, the release refuses the files, and gets no copy.
+version rises. After the rise, the release refuses the files, and gets no copy. If the release has the
+cluster version of this build, nothing rises, and the release must be able to do both.
 """
 
 import hashlib
 import shutil
 
 from tests.compat import contents
-from tests.harness import histories, lab
+from tests.compat.releases import CLUSTER_VERSION
+from tests.harness import histories, lab, net, nodes
 from tests.robustness import clients, damage, snapshots
-from tests.robustness.fleet import eventually, name, require
+from tests.robustness.fleet import Fleet, eventually, name, require
 from tests.robustness.load import Load
-
-RAISED = "cluster_version_raised"
 
 
 class Rolling:
@@ -42,19 +42,25 @@ class Rolling:
 
         fleet.restart(first, self.new)
         fleet.restart(second, self.new)
-        require(not raised(fleet), "the cluster version rose while a manager ran the release")
+        require(version(fleet) <= self.release.cluster_version, "the version rose while a manager ran the release")
         fleet.restart(third, self.new)
-        eventually("the cluster version rises", lambda: raised(fleet))
-        self.compare("the cluster version has risen, and the worker still runs the release")
+        wait_newest_version(fleet)
+        self.compare(f"the cluster version is {CLUSTER_VERSION}, and the worker still runs the release")
         fleet.restart(worker, self.new)
         load = load or Load(fleet)
-        self.release_refuses_files(third)
+        if self.release.is_behind:
+            self.release_refuses_files(third)
+        else:
+            self.release_reads_files(third)
         self.catch_up_by_snapshot(second, self.new, leader=first, batch=snapshots.large_records)
         self.compare("all nodes run this build")
 
         load.judge(self.show)
         self.judge_shared(writers)
-        self.release_gets_no_copy(third)
+        if self.release.is_behind:
+            self.release_gets_no_copy(third)
+        else:
+            self.release_gets_a_copy(third)
 
     def play_at_once(self):
         """All managers end together, one by kill -9, and start again with this build."""
@@ -136,13 +142,27 @@ class Rolling:
         fleet.start(host, self.new)
         fleet.wait_whole()
 
-    def release_gets_no_copy(self, host):
+    def release_reads_files(self, host: net.Host) -> None:
+        snapshots.force(self.fleet)
+        self.fleet.restart(host, self.old)
+        self.compare("a manager has returned to the release, with a snapshot and a log of this build")
+        self.fleet.restart(host, self.new)
+
+    def replace_by_release(self, host: net.Host) -> nodes.Node:
         """The release joins with an empty directory, while the cluster wants a third voter."""
-        fleet, gone, secret = self.fleet, self.fleet.node(host), b"only for managers of this build"
+        fleet, gone = self.fleet, self.fleet.node(host)
         fleet.stop(host)
         fleet.operate(f"/v1/members/{gone.id}/forget?force=true", gone)
         shutil.rmtree(fleet.directory(host))
-        node = fleet.start(host, self.old)
+        self.ids = None
+        return fleet.start(host, self.old)
+
+    def release_gets_a_copy(self, host: net.Host) -> None:
+        self.replace_by_release(host)
+        self.compare("a new manager of the release has joined, and votes")
+
+    def release_gets_no_copy(self, host):
+        fleet, node, secret = self.fleet, self.replace_by_release(host), b"only for managers of this build"
 
         def row():
             rows = fleet.get(fleet.leader(), "/v1/managers")["managers"]
@@ -161,7 +181,6 @@ class Rolling:
             f"a new manager of the release gets nothing: it is a {said['part']}, with record {said['matched']}",
         )
         fleet.start(host, self.new)
-        self.ids = None
         self.compare("that manager is upgraded, and votes")
 
 
@@ -175,10 +194,16 @@ def all_agree(fleet):
     return all(view(node) == expected for node in fleet.cluster.live)
 
 
-def raised(fleet):
-    """Whether any node has ever logged that the cluster version rose."""
+def version(fleet: Fleet) -> int:
+    """The highest cluster version that any node has ever logged. The first two releases log none."""
     fleet.cluster.read()
-    return any(node.events(RAISED) for node in fleet.cluster.all)
+    raised = [line for node in fleet.cluster.all for line in node.events("cluster_version_raised")]
+    return max((line["version"] for line in raised), default=0)
+
+
+def wait_newest_version(fleet: Fleet) -> None:
+    eventually(f"the cluster version is {CLUSTER_VERSION}", lambda: version(fleet) >= CLUSTER_VERSION)
+    require(version(fleet) == CLUSTER_VERSION, f"this build knows version {version(fleet)}: update releases.py")
 
 
 def raft_files(directory):

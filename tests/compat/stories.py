@@ -5,11 +5,13 @@ python3 -m tests.compat.stories [-k WORD]
 
 import json
 import unittest
+from typing import Any
 
-from tests.compat import contents
+from tests.compat import accounts, contents, instances
 from tests.compat.releases import FIXTURES, RELEASES
 from tests.harness import net
 from tests.robustness import snapshots
+from tests.robustness.fleet import Fleet, eventually
 from tests.robustness.story import Story
 
 NAMES = sorted({release.commit for release in RELEASES} | {path.name for path in FIXTURES.iterdir()})
@@ -32,11 +34,15 @@ class Fixtures(Story):
         fleet.directory(host).mkdir()
         net.sh("tar", "--extract", "--file", fixture / "data.tar.xz", "--directory", fleet.directory(host))
         fleet.begin()
+        self.users_have_their_rights(fleet, host, old)
         self.continues(fleet, host, old)
         self.assertEqual(fleet.put(host, "new", b"1"), old["revision"] + 1)
         # The data must also survive in the files that this build writes.
         snapshots.force(fleet)
+        if "accounts" in old:
+            accounts.call(fleet.node(host), "enable")
         fleet.restart(host)
+        self.users_have_their_rights(fleet, host, old)
         self.continues(fleet, host, old)
         self.leases_own_their_entries(fleet, host, old)
 
@@ -48,6 +54,7 @@ class Fixtures(Story):
         for host in others:
             fleet.start(host)
         fleet.wait_whole()
+        self.users_have_their_rights(fleet, others[0], old)
         for host in fleet.hosts:
             fleet.lead(host)
             self.answers(fleet, host, old["consistent"])
@@ -62,6 +69,24 @@ class Fixtures(Story):
         self.assertGreaterEqual(leader["revision"], old["leader"]["revision"])
         self.assertEqual(contents.differences(old["views"], views[: len(old["views"])]), [])
         self.assertEqual(fleet.events(host, "copy_damaged") + fleet.events(host, "managers_log_cut"), [])
+        if "services" in old:
+            services = eventually("the node lists its instances", lambda: instances.read(fleet.node(host)))
+            self.assertEqual(contents.differences(old["services"], services), [])
+
+    def users_have_their_rights(self, fleet: Fleet, host: net.Host, old: dict[str, Any]) -> None:
+        """Ends with users disabled, so that the other checks need no login."""
+        if "accounts" not in old:
+            return
+        node = fleet.node(host)
+        eventually("root logs in", lambda: accounts.log_in(node, "root") or True)
+        self.assertEqual(accounts.read(node), old["accounts"])
+        for part in ("snapshot", "log"):
+            accounts.require_rights(node, part)
+        node.headers = {}
+        self.assertEqual(node.answer("GET", "/v1/consistent/log/text")[0], 401)
+        accounts.log_in(node, "root")
+        accounts.call(node, "disable")
+        node.headers = {}
 
     def answers(self, fleet, host, expected):
         self.assertEqual(contents.differences(expected, contents.read(fleet, host, expected)), [])
