@@ -15,11 +15,11 @@ use crate::trial::{Mistake, found, is_settled, simulate};
 use crate::waiting::until;
 use crate::world::{FOUNDERS, World};
 
-const MS: Duration = Duration::from_millis(1);
+pub(crate) const MS: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Runs a test with the leader of three settled voters.
-fn with_leader<T>(
+pub(crate) fn with_leader<T>(
     round_trip: Duration,
     bug: Option<CopyBug>,
     test: impl AsyncFnOnce(Arc<World>, Arc<Process>) -> T,
@@ -34,12 +34,12 @@ fn with_leader<T>(
     })
 }
 
-async fn settle(world: &World) {
+pub(crate) async fn settle(world: &World) {
     let settled = until("the voters agree", async || is_settled(world));
     settled.await.expect("the group settles");
 }
 
-fn follower(world: &World, leader: &Process) -> Arc<Process> {
+pub(crate) fn follower(world: &World, leader: &Process) -> Arc<Process> {
     let id = FOUNDERS.into_iter().find(|id| *id != leader.id);
     id.and_then(|id| world.process(id)).expect("a follower")
 }
@@ -119,23 +119,17 @@ fn a_follower_learns_of_a_commit_at_once_while_later_records_are_in_flight() {
 /// A faster read has counted a response that was given before the read began.
 #[test]
 fn no_read_is_confirmed_in_less_than_a_round_trip() {
-    let fastest = |bug| {
-        with_leader(100 * MS, bug, async |world, leader| {
-            let mut fastest = Duration::MAX;
-            for _ in 0..50 {
-                for _ in 0..2 {
-                    spawn(put(leader.clone(), 1));
-                    world.wait(60).await;
-                }
-                let began = Instant::now();
-                leader.read().await.expect("a read");
-                fastest = fastest.min(began.elapsed());
+    with_leader(100 * MS, None, async |world, leader| {
+        for _ in 0..50 {
+            for _ in 0..2 {
+                spawn(put(leader.clone(), 1));
+                world.wait(60).await;
             }
-            fastest
-        })
-    };
-    assert!(fastest(None) >= 100 * MS);
-    assert!(fastest(Some(CopyBug::MisdatedResponse)) < 50 * MS);
+            let began = Instant::now();
+            leader.read().await.expect("a read");
+            assert!(began.elapsed() >= 100 * MS);
+        }
+    });
 }
 
 /// Puts 1,450 KiB while a client renews a lease of this length. Returns the time of the put, or
@@ -204,11 +198,15 @@ fn a_snapshot_resumes_after_each_break_of_a_thin_link() {
             sleep(15 * SECOND).await;
             world.trouble().cut.clear();
         }
-        // The answer to the last part is lost too.
+        // The answer to the last part is lost too. Only a task runs before that answer leaves.
         let mut agreed = world.process(late.id).expect("it runs").group.agreed();
-        let installed = agreed.wait_for(|it| it.state.kv().revision() > 300);
-        drop(installed.await.expect("it goes on running"));
-        world.trouble().cut.insert((late.id, leader.id));
+        let (there, back) = (world.clone(), (late.id, leader.id));
+        let cutting = spawn(async move {
+            let installed = agreed.wait_for(|it| it.state.kv().revision() > 300);
+            drop(installed.await.expect("it goes on running"));
+            there.trouble().cut.insert(back);
+        });
+        cutting.await.expect("a cut");
         sleep(SECOND).await;
         world.trouble().cut.clear();
         assert!(leader.status().matched.get(&late.id) < Some(&300));

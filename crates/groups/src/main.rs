@@ -6,6 +6,8 @@
 
 mod client;
 mod damage;
+#[cfg(test)]
+mod election_tests;
 mod faults;
 mod lessee;
 mod life;

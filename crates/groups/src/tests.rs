@@ -80,11 +80,6 @@ fn a_read_index_without_a_majority_is_found() {
 }
 
 #[test]
-fn a_leader_that_goes_on_in_its_own_term_is_found() {
-    is_found("leader-restore", &["registers", "revisions"]);
-}
-
-#[test]
 fn a_write_that_is_acknowledged_before_the_sync_is_found() {
     is_found("early-acknowledgement", &["registers", "revisions"]);
 }

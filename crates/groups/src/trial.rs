@@ -43,9 +43,8 @@ pub(crate) enum Mistake {
 }
 
 impl Mistake {
-    pub(crate) const ALL: [Self; 15] = [
+    pub(crate) const ALL: [Self; 14] = [
         Self::Group("skipped-read-index", Bug::SkippedReadIndex),
-        Self::Group("leader-restore", Bug::LeaderRestore),
         Self::Group("early-acknowledgement", Bug::EarlyAcknowledgement),
         Self::LeaseRestart,
         Self::Copy("unapplied-read", CopyBug::UnappliedRead),

@@ -21,9 +21,6 @@ thread_local! {
 pub enum Bug {
     /// Before a read, a leader does not ask the other voters whether it is still the leader.
     SkippedReadIndex,
-    /// A leader that was restarted continues to lead in its old term, without a new
-    /// election.
-    LeaderRestore,
     /// A write to the Raft log is reported as durable before it is synced to disk.
     EarlyAcknowledgement,
 }
@@ -55,8 +52,6 @@ pub enum CopyBug {
     MinorityRead,
     /// A leader takes one response for an acknowledgement of all records in flight.
     AcknowledgedWindow,
-    /// A leader takes a response for that of a later request.
-    MisdatedResponse,
     /// A leader sends a large record in one request, however thin the link is.
     FloodedLink,
 }

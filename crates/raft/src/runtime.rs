@@ -2,8 +2,5 @@
 //!
 //! In simulations, the module `simulation` replaces this module.
 
-// This import path of `TokioRuntime` is deprecated. But the new path is in a crate that is not a
-// direct dependency, so this code keeps the old path.
-#[allow(deprecated)]
-pub(crate) use openraft::impls::TokioRuntime as Runtime;
+pub(crate) use openraft_rt_tokio::TokioRuntime as Runtime;
 pub(crate) use tokio::task::spawn_blocking;

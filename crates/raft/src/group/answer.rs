@@ -9,11 +9,13 @@ use openraft::LogIdOptionExt;
 use openraft::raft::{AppendEntriesRequest, SnapshotResponse};
 use tokio::time::{Instant, timeout};
 
+use super::Group;
 use super::parts::Installed;
-use super::{Group, heartbeat};
 use crate::codec::log_id_out;
 use crate::rpc::call::{Note, Question, Reply};
-use crate::rpc::{Call, INSTALLING, NOT_SAVED, Request, Response, SnapshotPart};
+use crate::rpc::{
+    AppendEntriesResponse, Call, INSTALLING, NOT_SAVED, Request, Response, SnapshotPart,
+};
 use crate::runtime::spawn_blocking;
 use crate::state_machine::{self, Snapshot};
 use crate::types::{LogId, SnapshotMeta, Types, Vote};
@@ -159,9 +161,17 @@ impl Group {
                 Response::refused("no_room", "this manager must save a snapshot first")
             }
             Request::Append(append) => {
-                Response::Append(heartbeat::answer(&self.raft, append).await?)
+                let result = self.raft.append_entries(append).await?;
+                Response::Append(AppendEntriesResponse::of(result))
             }
-            Request::Vote(vote) => voted(self.raft.vote(vote).await?),
+            Request::Vote(mut vote) => {
+                // openraft waives the lease only for a handover from the leader that this manager
+                // follows, and the request does not name one. No read depends on the lease, so any
+                // handover may end it.
+                let (own, _) = self.store.log.position();
+                vote.leadership_transfer_from = vote.leadership_transfer_from.and(own);
+                voted(self.raft.vote(vote).await?)
+            }
             Request::PreVote(vote) => voted(self.raft.pre_vote(vote).await?),
             Request::Snapshot(vote, meta, bytes) => {
                 let _turn = self.installing.lock().await;
@@ -258,11 +268,6 @@ impl Group {
         let index = state.index();
         let _ = spawn_blocking(move || snapshots.drop_prepared(index)).await;
         state_machine::free(state).await;
-        let answer = answer?;
-        if answer.vote == vote {
-            // openraft answers at once if the log has these records, even if they are not synced.
-            self.store.log.sync().await?;
-        }
-        Ok(Response::Snapshot(answer))
+        Ok(Response::Snapshot(answer?))
     }
 }

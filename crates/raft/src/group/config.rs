@@ -3,8 +3,6 @@
 use dui_managers::election_timeout::ElectionTimeout;
 use openraft::{Config, SnapshotPolicy};
 
-use crate::bugs::Bug;
-
 /// The time between two heartbeats, in ms. It is also the timeout of a heartbeat request.
 const HEARTBEAT_MS: u64 = 300;
 /// How long a snapshot transfer waits for the next response, in ms. It is long, because the
@@ -36,15 +34,11 @@ pub(super) fn config(election_timeout: ElectionTimeout) -> Config {
         allow_log_reversion: Some(true),
         // `Group::update_campaigning` turns elections on.
         enable_elect: false,
-        // A restarted leader must not continue in its old term. The commit index is written to disk
-        // only together with the next record. So after a restart, the leader might not know that
-        // its last record was committed, and could answer reads with stale data. A new election
-        // solves this: the elected leader appends a record, and committing that record also commits
-        // all earlier records.
-        enable_leader_restore: Some(Bug::LeaderRestore.is_made()),
+        // Otherwise a restarted leader would campaign at once, whatever `enable_elect` says.
+        enable_leader_restore: Some(false),
         // The pauses between attempts to reach a follower are short. So a follower gets the missing
         // records soon after it becomes reachable again.
-        backoff: "50ms 100ms ...500ms".into(),
+        backoff: Some("50ms 100ms ...500ms".into()),
         ..Config::default()
     }
 }

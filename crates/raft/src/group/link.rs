@@ -12,7 +12,7 @@ use dui_managers::version::ClusterVersion;
 use openraft::AnyError;
 use openraft::errors::{NetworkError, RPCError, Unreachable};
 use openraft::network::RPCOption;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, AppendResult, VoteResponse};
 use tokio::sync::watch;
 
 use super::checkpoints::Checks;
@@ -20,7 +20,7 @@ use super::peers::Peers;
 use super::transport::{Lane, Transport};
 use crate::bugs::CopyBug;
 use crate::rpc::call::Reply;
-use crate::rpc::{Request, Response, SnapshotPart, encode_append};
+use crate::rpc::{AppendEntriesResponse, Request, Response, SnapshotPart, encode_append};
 use crate::state_machine::Agreed;
 use crate::store::{LogStore, SYNC_BYTES};
 use crate::types::{LogId, RaftId, SnapshotMeta, Types, Vote};
@@ -229,6 +229,15 @@ impl Link {
 pub(super) fn last_of(request: &AppendEntriesRequest<Types>) -> Option<LogId> {
     let last = request.entries.last();
     last.map(|it| it.log_id).or(request.prev_log_id)
+}
+
+/// What the response to this request means for openraft.
+pub(super) fn result_of(
+    request: &AppendEntriesRequest<Types>,
+    response: AppendEntriesResponse<Types>,
+) -> RpcResult<AppendResult<Types>> {
+    let result = response.into_result(request.prev_log_id, last_of(request));
+    result.map_err(unreachable)
 }
 
 pub(super) fn unexpected(answer: &Response) -> RPCError<Types> {

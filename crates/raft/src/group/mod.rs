@@ -21,7 +21,6 @@ mod duties;
 mod fitness;
 mod following;
 mod fragments;
-mod heartbeat;
 mod link;
 mod network;
 mod parts;
@@ -222,7 +221,7 @@ impl Group {
             checks: machine.checks.clone(),
             log: store.log.clone(),
         };
-        let (config, log) = (config(network.election_timeout), store.log.outlining());
+        let (config, log) = (config(network.election_timeout), store.log.for_raft());
         let building = Raft::build(RaftId(me), config.into(), network.clone(), log, machine);
         let raft = building.await.map_err(GroupError::stopped)?;
         let group = Self {
@@ -428,7 +427,7 @@ impl Group {
     }
 
     /// Finishes an incomplete change of the voters. Afterwards, only the new voters vote. A change
-    /// consists of two log records. If the leader fails after it has written only the first record,
+    /// can take two log records. If the leader fails after it has written only the first record,
     /// the change stays unfinished. In this state, each decision needs a majority of the old voters
     /// and a majority of the new voters.
     ///
@@ -453,8 +452,8 @@ impl Group {
         self.change(ChangeMembers::AddNodes(nodes), true).await
     }
 
-    /// Makes these managers the only voters. This is a single Raft membership change (joint
-    /// consensus). The removed voters no longer receive records.
+    /// Makes these managers the only voters. This takes one record if all old and new majorities
+    /// overlap, and otherwise two (joint consensus). The removed voters no longer receive records.
     ///
     /// # Errors
     /// [`GroupError`].
@@ -629,7 +628,7 @@ impl Group {
         changed.map_err(|error| self.change_error(error)).map(drop)
     }
 
-    /// Converts the error of a membership change. A change of the voters consists of two
+    /// Converts the error of a membership change. A change of the voters can take two
     /// records. If this manager loses leadership between them, the second record is
     /// refused, but the first record stays in the log. Then the outcome is unknown.
     fn change_error(&self, error: RaftError<Types, ClientWriteError<Types>>) -> GroupError {

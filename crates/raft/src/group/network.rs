@@ -15,11 +15,11 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
-use super::link::{Link, Network, RpcResult, unexpected, unreachable};
+use super::link::{Link, Network, RpcResult, result_of, unexpected, unreachable};
 use super::pipeline;
 use super::snapshot::DISPUTED;
 use super::transport::Lane;
@@ -28,7 +28,7 @@ use crate::state_machine::{Kept, Snapshot, SnapshotData, pieces};
 use crate::types::{RaftId, Types, Vote};
 
 /// The stream of responses to a stream of append requests.
-type Appending<'s> = BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<StreamAppendResult<Types>>>>>;
+type Appending<'s> = BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<AppendResult<Types>>>>>;
 
 impl RaftNetworkFactory<Types> for Network {
     type Network = Link;
@@ -53,8 +53,8 @@ impl RaftNetworkV2<Types> for Link {
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> RpcResult<AppendEntriesResponse<Types>> {
-        self.append(&rpc, option.hard_ttl()).await
+    ) -> RpcResult<AppendResult<Types>> {
+        result_of(&rpc, self.append(&rpc, option.hard_ttl()).await?)
     }
 
     fn stream_append<'s, S>(&'s mut self, requests: S, option: RPCOption) -> Appending<'s>
@@ -141,6 +141,7 @@ mod tests {
     use super::super::probes::tests::request;
     use super::super::transport::{ResponseFuture, Transport};
     use super::*;
+    use crate::rpc::AppendEntriesResponse;
     use crate::state_machine::Agreed;
 
     const HEARTBEAT: Duration = Duration::from_millis(300);

@@ -5,28 +5,22 @@
 //! the logs match. If no records are about to leave, a request without records (a *notice*) tells
 //! the follower of a commit at once.
 //!
-//! openraft confirms a read when a majority has answered requests that it created after the read
-//! began. But it finds the request of a response by log id, and can pick a later one. A deposed
-//! leader would then serve a stale read. Two rules prevent that:
-//!
-//! - A success counts for *all* pulled requests that end at its id, and a request without records
-//!   ends at the same id as the one before it. So while openraft awaits a response, we pull only if
-//!   the log has more records. Notices are our own, and openraft does not see their responses.
-//! - A conflict counts for the request that *begins* at its id. So only the first request reports a
-//!   conflict. A later conflict fails the stream, and the next stream finds it again.
+//! Only the first request reports a conflict. A later one may just have overtaken the request before
+//! it, and openraft would conclude that the follower has lost records. So a later conflict fails the
+//! stream, and the next stream finds it again if it is real.
 
 use std::collections::VecDeque;
-use std::future::ready;
 use std::sync::atomic::Ordering;
 
 use futures_util::stream::{self, Stream, StreamExt};
 use openraft::LogIdOptionExt;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 
-use super::link::{Link, RpcResult, last_of, unreachable};
+use super::link::{Link, RpcResult, last_of, result_of, unreachable};
 use super::probes;
 use super::transfer::Transfer;
 use crate::bugs::CopyBug;
+use crate::rpc::AppendEntriesResponse;
 use crate::types::{LogId, Types, Vote};
 
 /// A batch of this size leaves as soon as the window has room. A larger one would save little.
@@ -35,7 +29,7 @@ const BATCH_BYTES: usize = 256 << 10;
 const NOTICES_MAX: usize = 24;
 
 type Append = AppendEntriesRequest<Types>;
-type Outcome = RpcResult<StreamAppendResult<Types>>;
+type Outcome = RpcResult<AppendResult<Types>>;
 
 /// Sends the requests, and returns their outcomes in order. The stream ends after a failure.
 pub(super) async fn open<'a>(
@@ -52,10 +46,8 @@ pub(super) async fn open<'a>(
             sent: VecDeque::new(),
             vote: first.vote,
             last,
-            commit: first.leader_commit,
-            told: first.leader_commit,
         });
-        outcome = Some(Ok(response.into_stream_result(first.prev_log_id, last)));
+        outcome = Some(result_of(&first, response));
     }
     let rest = stream::unfold(pipeline.map(Box::new), |pipeline| async {
         let mut pipeline = pipeline?;
@@ -127,23 +119,18 @@ struct Pipeline<'a, S> {
     vote: Vote,
     /// The last record that was sent.
     last: Option<LogId>,
-    /// The last record that is known to be committed.
-    commit: Option<LogId>,
-    /// The commit that the latest request has carried.
-    told: Option<LogId>,
 }
 
 /// A request in flight.
 struct Sent {
+    /// `None` for a notice.
     first: Option<u64>,
     last: Option<LogId>,
-    /// Whether openraft gets the response.
-    is_awaited: bool,
 }
 
 impl<S: Stream<Item = Append> + Unpin> Pipeline<'_, S> {
     /// Sends requests until there is an outcome for openraft.
-    async fn next(&mut self) -> RpcResult<Option<StreamAppendResult<Types>>> {
+    async fn next(&mut self) -> RpcResult<Option<AppendResult<Types>>> {
         let log = &self.link.network.log;
         if log.position().1 > self.last {
             // Let openraft count the previous outcome, so that the next batch carries the commit.
@@ -152,12 +139,7 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<'_, S> {
         while self.requests.is_some() || !self.sent.is_empty() {
             check_kept(self.link, self.sent.front().and_then(|sent| sent.first))?;
             let changed = log.changed();
-            // If this manager is deposed, its log gets the commits of another leader.
-            let commit = log
-                .committed()
-                .filter(|id| id.leader_id == self.vote.leader_id);
-            self.commit = self.commit.max(commit);
-            let (pulls, notifies) = self.plan();
+            let pulls = self.pulls();
             tokio::select! {
                 biased;
                 response = self.transfer.advance() => {
@@ -165,89 +147,56 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<'_, S> {
                         && let Some(sent) = self.sent.pop_front()
                     {
                         let response = self.link.handle_appended(self.vote, sent.last, response)?;
-                        if let Some(outcome) = self.outcome(&sent, response)? {
-                            return Ok(Some(outcome));
-                        }
+                        return self.outcome(&sent, response).map(Some);
                     }
                 }
+                // Before the pull: if that was meant for a notice, new records may have to wait.
+                () = changed => {}
                 request = async { self.requests.as_mut()?.next().await }, if pulls => match request {
-                    Some(request) => self.handle_pulled(request).await?,
+                    Some(request) => self.send(&request).await?,
                     None => self.requests = None,
                 },
-                () = ready(()), if notifies => self.send(self.notice(), false).await?,
-                () = changed => {}
             }
         }
         Ok(None)
     }
 
-    /// Whether to pull a request, and whether to send a notice.
-    fn plan(&self) -> (bool, bool) {
+    /// Whether the next request may leave. It is a notice unless the log has more records.
+    fn pulls(&self) -> bool {
         if self.requests.is_none() || !self.transfer.has_room() {
-            return (false, false);
+            return false;
         }
         let log = &self.link.network.log;
-        let awaited = self.sent.iter().filter(|sent| sent.is_awaited).count();
-        let has_news = self.commit > self.told && self.sent.len() - awaited < NOTICES_MAX;
+        let batches = self.sent.iter().filter(|sent| sent.first.is_some()).count();
+        let has_records = log.position().1 > self.last;
         match self.transfer.window() {
-            _ if awaited == 0 => (true, has_news),
             // An older manager does not keep requests in order.
-            None => (false, false),
-            Some(window) if log.position().1 > self.last => {
-                let is_full = || log.exceeds(self.last.next_index()..u64::MAX, BATCH_BYTES);
-                (awaited < window.depth() || is_full(), false)
-            }
-            Some(_) => (CopyBug::MisdatedResponse.is_made(), has_news),
-        }
-    }
-
-    fn notice(&self) -> Append {
-        Append {
-            vote: self.vote,
-            prev_log_id: self.last,
-            entries: Vec::new(),
-            leader_commit: self.commit,
-        }
-    }
-
-    async fn handle_pulled(&mut self, request: Append) -> RpcResult<()> {
-        check_kept(self.link, first_of(&request))?;
-        self.commit = self.commit.max(request.leader_commit);
-        if request.entries.is_empty() {
-            // openraft can see a commit before it sees the records that made us pull. This request
-            // must then answer in the place of the one before it: see the first rule.
-            match self.sent.iter_mut().rfind(|sent| sent.is_awaited) {
-                Some(before) if !CopyBug::MisdatedResponse.is_made() => before.is_awaited = false,
-                _ => return Ok(()),
+            None if batches > 0 => false,
+            _ if !has_records => self.sent.len() - batches < NOTICES_MAX,
+            None => true,
+            Some(window) => {
+                batches < window.depth()
+                    || log.exceeds(self.last.next_index()..u64::MAX, BATCH_BYTES)
             }
         }
-        self.send(request, true).await
     }
 
-    async fn send(&mut self, mut request: Append, is_awaited: bool) -> RpcResult<()> {
-        request.leader_commit = self.commit;
-        let call = self.link.encode(&request, !self.sent.is_empty()).await?;
+    async fn send(&mut self, request: &Append) -> RpcResult<()> {
+        let (first, last) = (first_of(request), last_of(request));
+        check_kept(self.link, first)?;
+        let call = self.link.encode(request, !self.sent.is_empty()).await?;
         self.transfer.push(call);
-        let last = last_of(&request);
-        self.sent.push_back(Sent {
-            first: first_of(&request),
-            last,
-            is_awaited,
-        });
-        (self.last, self.told) = (last, self.commit);
+        self.sent.push_back(Sent { first, last });
+        self.last = last;
         Ok(())
     }
 
-    fn outcome(
-        &self,
-        sent: &Sent,
-        response: AppendEntriesResponse<Types>,
-    ) -> RpcResult<Option<StreamAppendResult<Types>>> {
+    fn outcome(&self, sent: &Sent, response: AppendEntriesResponse<Types>) -> Outcome {
         use AppendEntriesResponse::{Conflict, HigherVote, PartialSuccess, Success};
         match response {
-            Success if CopyBug::AcknowledgedWindow.is_made() => Ok(Some(Ok(self.last))),
-            Success => Ok(sent.is_awaited.then_some(Ok(sent.last))),
-            HigherVote(_) => Ok(Some(response.into_stream_result(None, None))),
+            Success if CopyBug::AcknowledgedWindow.is_made() => Ok(Ok(self.last)),
+            Success => Ok(Ok(sent.last)),
+            HigherVote(vote) => Ok(Err(AppendError::HigherVote(vote))),
             Conflict | PartialSuccess(_) => Err(unreachable("it has missed a request")),
         }
     }

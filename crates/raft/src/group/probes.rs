@@ -1,14 +1,14 @@
 //! Probes: a new leader sends requests to find the end of a follower's log. This module shortens
 //! these requests.
 //!
-//! A new leader does not know how long the log of a follower is. openraft finds the length with a
-//! binary search, and each step sends a request that is full of records from earlier terms. Clients
-//! must wait until this search ends. With a long log, the search sends thousands of records that
-//! the follower already has.
+//! A new leader first assumes that a follower has all records of earlier terms. If the follower lacks
+//! even one, openraft finds the end of its log with a binary search, and each step sends a request
+//! that is full of old records. Clients may have to wait until this search ends. With a long log, it
+//! sends thousands of records that the follower already has. A hint in the follower's answer would
+//! shorten the search, but our messages have none.
 //!
-//! Usually the follower has all records of earlier terms. So the leader first sends each request
-//! without these old records, and sets `prev_log_id` to the last old record. If the follower has
-//! this record, it also has all earlier records (Raft, section 5.3).
+//! So the leader first sends each request without the old records, and sets `prev_log_id` to the last
+//! old record. If the follower has this record, it also has all earlier records (Raft, section 5.3).
 
 use openraft::raft::AppendEntriesRequest;
 

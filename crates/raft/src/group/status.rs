@@ -18,10 +18,12 @@ use crate::types::{LogId, RaftId, Types};
 /// The state of a group, as one of its managers sees it.
 pub struct StatusWatch {
     all: WatchReceiverOf<Types, RaftMetrics<Types>>,
-    /// The metrics that do not change when records are added.
+    /// The metrics without counters. On a follower, each message of the leader changes them.
     server: WatchReceiverOf<Types, RaftServerMetrics<Types>>,
     /// Whether `server` has changed after the last call of [`Self::changed`] returned.
     is_pending: bool,
+    /// What `server` showed at its last change, without the time of the leader's last message.
+    seen: Option<RaftServerMetrics<Types>>,
 }
 
 impl StatusWatch {
@@ -30,6 +32,7 @@ impl StatusWatch {
             all: raft.metrics(),
             server: raft.server_metrics(),
             is_pending: false,
+            seen: None,
         }
     }
 
@@ -40,11 +43,14 @@ impl StatusWatch {
         if self.has_learners() {
             return self.all.changed().await.is_ok();
         }
-        if !self.is_pending {
+        while !self.is_pending {
             if self.server.changed().await.is_err() {
                 return false;
             }
-            self.is_pending = true;
+            let mut now = self.server.borrow_watched().clone();
+            now.last_leader_contact = None;
+            self.is_pending = self.seen.as_ref() != Some(&now);
+            self.seen = Some(now);
         }
         // openraft updates the channel `server` first, and the channel `all` later. Wait until
         // `all` shows the change too, because `status` reads `all`.
@@ -59,7 +65,7 @@ impl StatusWatch {
 
     fn has_learners(&self) -> bool {
         let server = self.server.borrow_watched();
-        let mut learners = server.membership_config.membership().learner_ids();
+        let mut learners = server.membership_config.membership().non_write_voter_ids();
         learners.next().is_some()
     }
 
@@ -86,7 +92,7 @@ impl StatusWatch {
             term: metrics.current_term,
             voters: membership.voter_ids().map(|id| id.0).collect(),
             configs: membership.get_joint_config().iter().map(ids).collect(),
-            learners: membership.learner_ids().map(|id| id.0).collect(),
+            learners: membership.non_write_voter_ids().map(|id| id.0).collect(),
             ephemeral: ephemeral.map(|(id, _)| id.0).collect(),
             last: metrics.last_log_index.unwrap_or(0),
             committed: index(&metrics.local_committed),

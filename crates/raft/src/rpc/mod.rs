@@ -3,6 +3,7 @@
 //! All other requests between managers are defined in `dui-managers`. Both kinds of requests are
 //! encoded as the same protobuf message, but use different fields.
 
+mod appended;
 pub(crate) mod call;
 mod wire;
 
@@ -12,8 +13,7 @@ use dui_managers::ids::ClusterId;
 use dui_managers::rpc;
 use dui_managers::state::format::{BadRecord, cluster_in, clusters_out, id_in, ids_out};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use prost::Message;
 
@@ -23,6 +23,7 @@ use crate::codec::{
 };
 use crate::record::Record;
 use crate::types::{LogId, RaftId, SnapshotMeta, Types, Vote};
+pub(crate) use appended::AppendEntriesResponse;
 pub use call::Call;
 
 /// The maximum number of records in one request.
@@ -350,15 +351,17 @@ fn vote_for_out(vote: &VoteRequest<Types>) -> wire::VoteFor {
     wire::VoteFor {
         vote: Some(vote_out(&vote.vote)),
         last: vote.last_log_id.as_ref().map(log_id_out),
-        transfer: vote.leadership_transfer,
+        transfer: vote.leadership_transfer_from.is_some(),
     }
 }
 
 fn vote_for_in(vote: &wire::VoteFor) -> Result<VoteRequest<Types>, BadRecord> {
+    let candidate = wanted_vote_in(&vote.vote)?;
     Ok(VoteRequest {
-        vote: wanted_vote_in(&vote.vote)?,
+        vote: candidate,
         last_log_id: maybe_log_id_in(&vote.last)?,
-        leadership_transfer: vote.transfer,
+        // The wire does not say which leader has handed over. The group fills that in.
+        leadership_transfer_from: vote.transfer.then_some(candidate),
     })
 }
 

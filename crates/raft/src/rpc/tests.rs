@@ -90,7 +90,7 @@ fn vote(of: NodeId) -> VoteRequest<Types> {
     VoteRequest {
         vote: Vote::new(4, RaftId(of)),
         last_log_id: Some(id(3, ANN, 5)),
-        leadership_transfer: true,
+        leadership_transfer_from: Some(Vote::new(4, RaftId(of))),
     }
 }
 
@@ -204,6 +204,18 @@ fn what_the_library_relies_on_is_checked_before() {
         Request::Append(far).check(ANN).is_err(),
         "no index is as high"
     );
+}
+
+#[test]
+fn an_answer_that_does_not_fit_its_request_never_reaches_the_library() {
+    use AppendEntriesResponse::{Conflict, PartialSuccess};
+    let at = |index| Some(id(3, ANN, index));
+    assert!(Conflict.into_result(None, at(5)).is_err());
+    assert!(matches!(Conflict.into_result(at(2), at(5)), Ok(Err(_))));
+    for (index, fits) in [(1, false), (2, true), (5, true), (6, false)] {
+        let result = PartialSuccess(at(index)).into_result(at(2), at(5));
+        assert_eq!(result.ok(), fits.then_some(Ok(at(index))));
+    }
 }
 
 #[test]

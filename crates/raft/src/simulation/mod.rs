@@ -13,13 +13,10 @@ pub mod watch;
 use std::io;
 use std::time::Duration;
 
-// This import path of `TokioRuntime` is deprecated. The file `runtime.rs` explains why it is still
-// used.
 use dui_managers::version::ClusterVersion;
-#[allow(deprecated)]
-use openraft::impls::TokioRuntime;
 use openraft::rt::deterministic_rng::DeterministicRng;
 use openraft::{AsyncRuntime, OptionalSend};
+use openraft_rt_tokio::TokioRuntime;
 use tokio::task::JoinHandle;
 
 pub use crate::bugs::{Bug, CopyBug};

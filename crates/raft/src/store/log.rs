@@ -32,13 +32,14 @@ const RECORDS_BYTES: usize = REQUEST_BYTES - 1024;
 /// A group's log and vote. Clones are handles of the same store. When the last handle is dropped,
 /// the store is closed. The effect is the same as a call of [`Self::close`].
 #[derive(Clone, Debug)]
-pub struct LogStore(Arc<Owner>, Replication);
+pub struct LogStore(Arc<Owner>, User);
 
-/// What a handle gives to the replication of openraft.
+/// Who uses a handle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Replication {
-    Entries,
-    Outlines,
+enum User {
+    Any,
+    /// See [`LogStore::for_raft`].
+    Raft,
 }
 
 /// Stops the writer when the last handle is dropped.
@@ -61,7 +62,7 @@ impl LogStore {
     pub(super) fn in_memory(held: Held) -> Self {
         let mut owner = Owner::default();
         owner.shared = Arc::new(Shared::in_memory(held));
-        Self(Arc::new(owner), Replication::Entries)
+        Self(Arc::new(owner), User::Any)
     }
 
     /// Creates a store on disk and starts its writer. `sync` is the duration of the last
@@ -86,7 +87,7 @@ impl LogStore {
             writer: Mutex::new(None),
         };
         owner.start(writer)?;
-        Ok(Self(Arc::new(owner), Replication::Entries))
+        Ok(Self(Arc::new(owner), User::Any))
     }
 
     /// Returns a copy of the log and the vote. The copy contains all acknowledged changes,
@@ -120,10 +121,15 @@ impl LogStore {
         taken.map_while(|entry| entry.decode().ok()).collect()
     }
 
-    /// A handle that gives only [outlines](Record::outline) to the replication of openraft. The
-    /// network then sends the [records](Self::records), so no entry is cloned or encoded again.
-    pub(crate) fn outlining(&self) -> Self {
-        Self(self.0.clone(), Replication::Outlines)
+    /// The handle for a group's openraft. It differs in two ways:
+    ///
+    /// - It gives only [outlines](Record::outline) to the replication. The network then sends the
+    ///   [records](Self::records), so no entry is cloned or encoded again.
+    /// - It does not tell that the stored vote has won its election. openraft would grant that leader
+    ///   a new lease at the start, to protect reads that we do not have. After a restart of all
+    ///   managers, the election would take twice as long.
+    pub(crate) fn for_raft(&self) -> Self {
+        Self(self.0.clone(), User::Raft)
     }
 
     /// The records with the ids of these consecutive entries. `None` if one has left the log.
@@ -158,11 +164,7 @@ impl LogStore {
         Some(records)
     }
 
-    pub(crate) fn committed(&self) -> Option<LogId> {
-        self.0.shared.look(Held::committed)
-    }
-
-    /// Completes at the first change of the log or the commit index after this call.
+    /// Completes at the first change of the log after this call.
     pub(crate) fn changed(&self) -> Notified<'_> {
         self.0.shared.changed.notified()
     }
@@ -240,11 +242,6 @@ impl LogStore {
     /// syncs. Later changes are refused, but reads still work.
     pub fn close(&self) {
         self.0.close();
-    }
-
-    /// Returns when all earlier changes are durable.
-    pub(crate) async fn sync(&self) -> io::Result<()> {
-        self.make_durable(Vec::new()).await
     }
 
     /// Applies the changes and returns when they are durable.
@@ -338,7 +335,7 @@ impl RaftLogReader<Types> for LogStore {
             first.map(Record::outline).collect()
         })?;
         match outlines.last() {
-            Some(last) if self.1 == Replication::Entries => {
+            Some(last) if self.1 == User::Any => {
                 self.try_get_log_entries(start..=last.log_id.index).await
             }
             _ => Ok(outlines),
@@ -346,7 +343,11 @@ impl RaftLogReader<Types> for LogStore {
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
-        self.0.shared.read(|held| held.vote())
+        let vote = self.0.shared.read(|held| held.vote())?;
+        Ok(vote.map(|vote| Vote {
+            committed: vote.committed && self.1 != User::Raft,
+            ..vote
+        }))
     }
 }
 
@@ -365,6 +366,10 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        if self.1 == User::Raft && self.0.shared.read(|held| held.vote())? == Some(*vote) {
+            // The leader from before the start still leads.
+            return Ok(());
+        }
         self.make_durable(vec![Change::Vote(*vote)]).await
     }
 

@@ -49,7 +49,7 @@ pub(super) struct Shared {
     work: Condvar,
     #[cfg(feature = "simulation")]
     simulated_work: Notify,
-    /// Notified when the log or the commit index has changed in memory.
+    /// Notified when the log has changed in memory.
     pub(super) changed: Notify,
     /// The directory of the store, for the error messages of the writer.
     place: String,
@@ -199,7 +199,6 @@ impl Shared {
             self.wake_writer();
         }
         let applied = state.held.apply(Change::Committed(committed), 0);
-        self.changed.notify_waiters();
         applied.map(drop).map_err(refused)
     }
 
