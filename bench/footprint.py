@@ -12,8 +12,7 @@ from tests.harness import crowd, lab, peers, scales, stores, verdict
 WORKERS = verdict.scaled(100, least=5)
 SETTLE_S, WINDOW_S = verdict.scaled(15), verdict.scaled(30)
 ANONYMOUS_MIB_MAX, CPU_PERCENT_MAX, BYTES_PER_S_MAX = 3.0, 0.12, 260
-# 26 MiB of this are the tables of the Raft library (docs/design.md).
-MANAGER_MIB_MAX = 31
+MANAGER_MIB_MAX = 5
 ETHERNET_HEADER, IP_UDP_HEADERS = 14, 28
 CPU, TRAFFIC = "CPU time", "traffic sent"
 UNITS = {scales.ANONYMOUS: "MiB", scales.PSS: "MiB", CPU: "% of a core", TRAFFIC: "bytes/s"}

@@ -1,8 +1,6 @@
 """A new crate embeds a manager, from the git URL and from the packaged crates, in under 5 MiB.
 
-The limit is for the anonymous memory of the whole process. A second check leaves out the
-tables of base2histogram, which openraft builds, so that they do not hide growth of our own.
-PACKAGES_PROFILE=dev shortens the builds.
+The limit is for the anonymous memory of the whole process. PACKAGES_PROFILE=dev shortens the builds.
 """
 
 import json
@@ -20,7 +18,6 @@ name = "{name}"
 edition = "2024"
 
 [dependencies]
-base2histogram = "0.2"
 tokio = {{ version = "1", features = ["macros", "rt"] }}
 dui-kv = {source}
 dui-node = {source}
@@ -36,14 +33,9 @@ def main(show):
         ]
         lab.enter_namespace()
         for program in programs:
-            whole = anonymous_mib(program, "manager", show.dir / program.name)
-            tables = anonymous_mib(program, "tables")
+            mib = anonymous_mib(program, show.dir / program.name)
             limit = f"limit {ANONYMOUS_MIB_MAX} MiB"
-            show.must(whole < ANONYMOUS_MIB_MAX, f"{program.name}: leads and writes with {whole:.1f} MiB, {limit}")
-            rest = whole - tables
-            show.must(
-                rest < ANONYMOUS_MIB_MAX, f"{program.name}: {rest:.1f} MiB beside {tables:.1f} of tables, {limit}"
-            )
+            show.must(mib < ANONYMOUS_MIB_MAX, f"{program.name}: leads and writes with {mib:.1f} MiB, {limit}")
 
 
 def packaged(directory):

@@ -1,10 +1,9 @@
 //! Manager: the program that embed.py builds. It prints anonymous memory in KiB.
 //!
-//! `manager DIRECTORY` measures the whole process, once its node leads and has stored an entry.
-//! `tables` measures only what the first histogram adds.
+//! Its argument is a data directory. It measures the whole process, once its node leads and has
+//! stored an entry.
 
 use std::error::Error;
-use std::hint::black_box;
 use std::time::Duration;
 use std::{env, fs};
 
@@ -16,12 +15,8 @@ type Kib = Result<u64, Box<dyn Error>>;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let kib = match &env::args().collect::<Vec<_>>()[..] {
-        [_, what, directory] if what == "manager" => manager(directory).await?,
-        [_, what] if what == "tables" => tables()?,
-        _ => return Err("the arguments are `manager DIRECTORY` or `tables`".into()),
-    };
-    println!("{kib}");
+    let directory = env::args().nth(1).ok_or("name a data directory")?;
+    println!("{}", manager(&directory).await?);
     Ok(())
 }
 
@@ -46,12 +41,6 @@ async fn manager(directory: &str) -> Kib {
     let kib = anonymous();
     node.stop().await;
     kib
-}
-
-fn tables() -> Kib {
-    let before = anonymous()?;
-    black_box(base2histogram::Histogram::<()>::new());
-    Ok(anonymous()? - before)
 }
 
 fn anonymous() -> Kib {
