@@ -5,8 +5,13 @@ etcd, which tries again after an error, and one of dui put 500 times a second, a
 watches are told of other changes. `etcd-load` has these clients, in `keep.go` and `exact.go`.
 
 Then the same is done as an upgrade: the nodes begin with the latest release.
+
+Each run records the longest gap between two renewals of a lease, and the longest stall of the client's process. If a
+lease is lost after a gap below its time to live, the managers have ended it early. After a longer gap, the stall tells
+whether the client or the nodes were late.
 """
 
+import datetime
 import json
 import signal
 import time
@@ -67,16 +72,24 @@ def roll(show, loader, directory, first, second):
     took = time.monotonic() - began
     keeping.end()
     kept = keeping.result()
+    gaps = (f"the longest gap between renewals: {span(kept['unrenewed'])}, with a time to live of {kept['lease_s']} s; "
+            f"the longest stall of the client: {span(kept['stalled'])}")
     show.must(kept["puts"] >= PUTS_MIN * took, f"{kept['puts'] / took:.0f} puts a second; at least {PUTS_MIN}")
     wrong = [f"{watch['at']}: {watch['wrong']}" for watch in watches if watch["wrong"]]
     show.must(not wrong, f"{len(watches) - len(wrong)} of {len(watches)} watches tell each of {CHANGES:,} changes "
               "once, in order" + lab.listed(wrong))
     show.must(not kept["failed"], f"{len(kept['failed'])} of {kept['puts']:,} puts failed"
               + lab.listed(kept["failed"]))
-    show.must(not kept["lost"], f"{len(kept['lost'])} of {LEASES:,} leases and {LOCKS} locks are lost"
+    show.must(not kept["lost"], f"{len(kept['lost'])} of {LEASES:,} leases and {LOCKS} locks are lost; {gaps}"
               + lab.listed(kept["lost"]))
     show.must(not kept["back"], f"{len(kept['back'])} times, a revision went back" + lab.listed(kept["back"]))
     show.must(tokens == sorted(tokens), "the token of the leader never went back")
+
+
+def span(gap):
+    """The length of a gap, and its beginning, to be found in the logs of the nodes."""
+    began = datetime.datetime.fromtimestamp(gap["began_ms"] / 1000, datetime.UTC)
+    return f"{gap['ms'] / 1000:.2f} s from {began:%H:%M:%S} UTC"
 
 
 def stop(process):

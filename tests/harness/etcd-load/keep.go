@@ -27,6 +27,12 @@ type tally struct {
 	Back []string `json:"back"`
 	// Lost has the leases and locks that have ended too early.
 	Lost []string `json:"lost"`
+	// Unrenewed is the longest time between two renewals of one lease of etcd's client.
+	Unrenewed gap `json:"unrenewed"`
+	// Stalled is the longest time for which this program itself was not run.
+	Stalled gap `json:"stalled"`
+	// LeaseS is the time to live of the leases.
+	LeaseS int `json:"lease_s"`
 
 	mutex  sync.Mutex
 	latest int64
@@ -61,18 +67,19 @@ func keep(stopped context.Context, addresses []string, n int) error {
 		return err
 	}
 	defer stock.Close()
-	leases, err := grant(stock, n)
+	renewed := &renewals{latest: map[clientv3.LeaseID]time.Time{}}
+	leases, err := grant(stock, renewed, n)
 	if err != nil {
 		return err
 	}
-	locks, err := lockAll(stock, ours, n/10)
+	locks, err := lockAll(stock, ours, renewed, n/10)
 	if err != nil {
 		return err
 	}
 	if err := say(map[string]int{"leases": n, "locks": n / 10}); err != nil {
 		return err
 	}
-	tally := &tally{Failed: []string{}, Back: []string{}, Lost: []string{}}
+	tally := &tally{Failed: []string{}, Back: []string{}, Lost: []string{}, LeaseS: leaseS}
 	putters := []func() (int64, error){
 		func() (int64, error) { return putUntilDone(stock) },
 		func() (int64, error) {
@@ -83,8 +90,10 @@ func keep(stopped context.Context, addresses []string, n int) error {
 	var all sync.WaitGroup
 	began := time.Now()
 	for number := 0; stopped.Err() == nil; number++ {
+		turn := time.Now()
 		// If a put begins late, the next one still begins on time.
 		time.Sleep(time.Until(began.Add(time.Duration(number) * putPause)))
+		tally.Stalled.widen(turn)
 		all.Add(1)
 		go func(put func() (int64, error)) {
 			defer all.Done()
@@ -92,6 +101,7 @@ func keep(stopped context.Context, addresses []string, n int) error {
 		}(putters[number%len(putters)])
 	}
 	all.Wait()
+	tally.Unrenewed = renewed.longestGap()
 	if tally.Lost, err = lost(stock, leases, locks); err != nil {
 		return err
 	}
@@ -99,21 +109,16 @@ func keep(stopped context.Context, addresses []string, n int) error {
 }
 
 // grant returns n leases. Etcd's client renews them.
-func grant(client *clientv3.Client, n int) ([]clientv3.LeaseID, error) {
+func grant(client *clientv3.Client, renewed *renewals, n int) ([]clientv3.LeaseID, error) {
 	var leases []clientv3.LeaseID
 	for len(leases) < n {
 		lease, err := client.Grant(context.Background(), leaseS)
 		if err != nil {
 			return nil, err
 		}
-		renewed, err := client.KeepAlive(context.Background(), lease.ID)
-		if err != nil {
+		if err := renewed.follow(client, lease.ID); err != nil {
 			return nil, err
 		}
-		go func() {
-			for range renewed {
-			}
-		}()
 		leases = append(leases, lease.ID)
 	}
 	return leases, nil
@@ -121,7 +126,7 @@ func grant(client *clientv3.Client, n int) ([]clientv3.LeaseID, error) {
 
 // lockAll takes n locks. Every second lock uses etcd's client. It returns the
 // key of each lock, and the revision that created this key.
-func lockAll(stock *clientv3.Client, ours *dui.Client, n int) (map[string]int64, error) {
+func lockAll(stock *clientv3.Client, ours *dui.Client, renewed *renewals, n int) (map[string]int64, error) {
 	locks := map[string]int64{}
 	for number := 0; number < n; number++ {
 		name := fmt.Sprintf("keep/%d", number)
@@ -135,6 +140,9 @@ func lockAll(stock *clientv3.Client, ours *dui.Client, n int) (map[string]int64,
 		}
 		session, err := concurrency.NewSession(stock, concurrency.WithTTL(leaseS))
 		if err != nil {
+			return nil, err
+		}
+		if err := renewed.follow(stock, session.Lease()); err != nil {
 			return nil, err
 		}
 		lock := concurrency.NewMutex(session, name)
