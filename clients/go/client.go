@@ -258,9 +258,9 @@ func do[T any](ctx context.Context, c *Client, request call, timeout time.Durati
 		changes := request.method != http.MethodGet
 		if changes && tries.areTooLate(err) || !tries.goOn(ctx, address, err, request.isRepeatable()) {
 			if changes {
-				err = tries.result(err)
+				return answer, tries.result(ctx, err)
 			}
-			return answer, err
+			return answer, tries.resultOfRead(ctx, err)
 		}
 	}
 }

@@ -413,6 +413,28 @@ func TestWhatMayHaveBeenDoneIsNotDoneAgainUnlessThatIsHarmless(t *testing.T) {
 	}
 }
 
+func TestTheAnswerOfTheOnlyLiveNodeIsReturnedWhicheverNodeIsAskedLast(t *testing.T) {
+	var asked atomic.Int64
+	alone := impostor(t, 503, `{"type":"","title":"","status":503,"code":"no_leader","detail":"no"}`, &asked)
+	client, err := New(alone, "127.0.0.1:1", "127.0.0.1:2")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, ask := range map[string]func() error{
+		"write": func() error { _, err := client.PutConsistent(soon(t), "k", nil, nil); return err },
+		"read":  func() error { _, err := client.Self(soon(t)); return err },
+		"watch": func() error { _, err := client.Watch(soon(t), WatchFilter{}, ""); return err },
+	} {
+		for first := int64(0); first < 3; first++ {
+			client.nodes.current.Store(first)
+			asked.Store(0)
+			if err := ask(); CodeOf(err) != CodeNoLeader || asked.Load() != 1 {
+				t.Errorf("a %s that begins at node %d asks %d times: %v", name, first, asked.Load(), err)
+			}
+		}
+	}
+}
+
 func TestAChangeThatMayBeDoneIsNotRepeatedAfterALongPause(t *testing.T) {
 	lost, undone := &Problem{Code: CodeOutcomeUnknown}, &Problem{Code: CodeLeaving}
 	soon, late := tries{began: time.Now()}, tries{began: time.Now().Add(-time.Hour)}

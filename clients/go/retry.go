@@ -52,6 +52,8 @@ type tries struct {
 	failed int
 	// The error of a try that a node may have carried out.
 	unknown error
+	// The errors of the latest tries, one for each node. Older errors are out of date.
+	round []error
 	// The time of the first try.
 	began time.Time
 }
@@ -64,14 +66,22 @@ func (t *tries) goOn(ctx context.Context, address string, err error, repeatable 
 		return false
 	}
 	if mayBeDone(err) {
-		t.unknown = err
+		t.unknown = best(err, t.unknown)
 	}
+	if len(t.round) == count {
+		t.round = t.round[1:]
+	}
+	t.round = append(t.round, err)
 	t.nodes.turnFrom(address)
 	t.failed++
 	if t.failed%count == 0 {
 		done := t.failed / count
-		// If the node has already waited for a leader, another round would not help.
-		return done < rounds && !hasWaited(err) && sleep(ctx, wait(done)) == nil
+		// If a node has already waited for a leader, another round would not help.
+		waited := hasWaited(err)
+		for _, earlier := range t.round {
+			waited = waited || CodeOf(earlier) == CodeNoLeader
+		}
+		return done < rounds && !waited && sleep(ctx, wait(done)) == nil
 	}
 	return true
 }
@@ -83,13 +93,51 @@ func (t *tries) areTooLate(err error) bool {
 	return (t.unknown != nil || mayBeDone(err)) && time.Since(t.began) > repeatMax
 }
 
-// result returns the error after the last try. If an earlier try may have been carried
-// out, its error is returned, because the last one may be misleading.
-func (t *tries) result(last error) error {
+// result returns the error after the last try of a change. If a try may have been carried
+// out, its error is returned, because the others may be misleading.
+func (t *tries) result(ctx context.Context, last error) error {
+	if mayBeDone(last) {
+		return best(last, t.unknown)
+	}
 	if t.unknown != nil && worthAnother(last, true) {
 		return t.unknown
 	}
+	return t.resultOfRead(ctx, last)
+}
+
+// resultOfRead returns the error after the last try of a request that changes nothing.
+// A final answer of a node, and the end of the context, count more than earlier errors.
+func (t *tries) resultOfRead(ctx context.Context, last error) error {
+	if ctx.Err() != nil || !worthAnother(last, true) {
+		return last
+	}
+	return best(last, t.round...)
+}
+
+// best returns the error that says most about the cluster, and the latest of equal ones.
+// A node that knows no leader says more than a dead node, whichever was asked last.
+func best(last error, earlier ...error) error {
+	for i := len(earlier) - 1; i >= 0; i-- {
+		if earlier[i] != nil && rank(earlier[i]) > rank(last) {
+			last = earlier[i]
+		}
+	}
 	return last
+}
+
+func rank(err error) int {
+	switch kindOf(err) {
+	case Unreachable:
+		return 0
+	case Timeout, Broken:
+		return 1
+	case Untrusted:
+		return 2
+	}
+	if !hasWaited(err) {
+		return 3
+	}
+	return 4
 }
 
 // wait returns the wait after this number of rounds. Half of it is random. Otherwise

@@ -173,8 +173,11 @@ func (c *Client) Watch(ctx context.Context, filter WatchFilter, lastEventID stri
 	for {
 		address := c.nodes.address()
 		watch, err := c.watchOnce(ctx, request, address)
-		if err == nil || !tries.goOn(ctx, address, err, true) {
-			return watch, err
+		if err == nil {
+			return watch, nil
+		}
+		if !tries.goOn(ctx, address, err, true) {
+			return nil, tries.resultOfRead(ctx, err)
 		}
 	}
 }

@@ -3,10 +3,12 @@
 python3 -m tests.robustness.stories [-k WORD]
 """
 
+import concurrent.futures
 import shutil
 import unittest
 
 from tests.robustness import damage, nested, repair, snapshots
+from tests.robustness.fleet import eventually
 from tests.robustness.story import Story
 
 PUTS = {f"put/{number:03}": f"value {number}" for number in range(1, 101)}
@@ -120,6 +122,21 @@ class NoHealthyMajority(Puts):
         self.assertGreater(fleet.put(host, "later", b"1"), revision)
         self.assertGreater(fleet.get(host, "/v1/leader")["revision"], token)
         self.assertTrue(damage.is_kept(content, fleet.directory(host)))
+
+
+class Clients(Puts):
+    def test_a_command_tells_the_answer_of_the_last_manager_wherever_it_is_in_the_list(self) -> None:
+        fleet = self.running(3)
+        leader, (last, other) = fleet.leader(), fleet.followers()
+        fleet.crash(other)
+        fleet.crash(leader)
+        eventually("it knows no leader", lambda: fleet.node(last).get("/v1/leader")["state"] != "led")
+        places = ["127.0.0.1:7777", f"{leader.ip}:7777", f"{other.ip}:7777"]
+        commands = [(*words, "--consistent") for words in (("put", "k", "v"), ("get", "k"))]
+        asked = [(*words, "--addr", ",".join(places[turn:] + places[:turn])) for words in commands for turn in range(3)]
+        with concurrent.futures.ThreadPoolExecutor(len(asked)) as pool:
+            for done in pool.map(lambda words: fleet.dui(last, *words), asked):
+                self.assertEqual((done.returncode, "leader" in done.stderr), (1, True), done)
 
 
 class NestedTransactions(Puts):

@@ -159,9 +159,9 @@ def test_every_node_is_asked_in_each_round_and_then_the_error_is_raised(connect,
     asked, pauses = [], []
     original = nodes.Nodes.pause_before_next
 
-    def noted(self, failed, address, error, repeatable):
+    def noted(self, errors, address, repeatable):
         asked.append(address)
-        pauses.append(original(self, failed, address, error, repeatable))
+        pauses.append(original(self, errors, address, repeatable))
         return pauses[-1] and 0
 
     monkeypatch.setattr(nodes.Nodes, "pause_before_next", noted)
@@ -326,6 +326,21 @@ def test_nodes_that_have_waited_for_a_leader_are_asked_once(connect):
         with pytest.raises(dui.Problem):
             connect(first.address, second.address).get_consistent("k")
         assert len(first.requests) == len(second.requests) == 1
+
+
+@pytest.mark.parametrize("first", range(3))
+def test_the_answer_of_the_only_live_node_is_raised_whichever_node_is_asked_last(connect, first: int) -> None:
+    nobody = json.dumps({"type": "", "title": "", "status": 503, "code": "no_leader", "detail": "no"}).encode()
+    with Impostor(503, nobody) as alone:
+        addresses = [alone.address, "127.0.0.1:1", "127.0.0.1:2"]
+        client = connect(*addresses)
+        while not client.address.endswith(addresses[first]):
+            client = connect(*addresses)
+        for ask in (lambda: client.put_consistent("k", "v"), lambda: client.get_consistent("k")):
+            with pytest.raises(dui.Problem) as raised:
+                ask()
+            assert (raised.value.code, len(alone.requests)) == ("no_leader", 1)
+            alone.requests.clear()
 
 
 def test_entries_come_a_page_at_a_time(connect):

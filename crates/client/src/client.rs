@@ -436,7 +436,7 @@ impl Client {
                 }
                 Err(error) if tries.go_on(&address, &error, call.repeatable).await => {}
                 Err(error) if call.method != Method::GET => return Err(tries.result(error)),
-                answer => return answer,
+                answer => return answer.map_err(|error| tries.result_of_read(error)),
             }
         }
     }
@@ -453,7 +453,8 @@ impl Client {
             let address = self.nodes.current().to_owned();
             match within(timeout, &address, self.send(call, &address)).await {
                 Err(error) if tries.go_on(&address, &error, true).await => {}
-                response => return Ok((response?, address)),
+                Err(error) => return Err(tries.result_of_read(error)),
+                Ok(response) => return Ok((response, address)),
             }
         }
     }

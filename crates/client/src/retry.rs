@@ -13,7 +13,11 @@
 //! the write twice. However, if a write has an unknown outcome, the client retries it only within
 //! five minutes of the first attempt. After a longer time, the managers might have forgotten the
 //! request id, and the retry could overwrite a newer value.
+//!
+//! If all attempts fail, the caller gets the error that says most. A node that knows no leader says
+//! more than a dead node, whichever of them was asked last.
 
+use std::collections::VecDeque;
 use std::collections::hash_map::RandomState;
 use std::hash::{BuildHasher, Hasher};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -84,6 +88,7 @@ impl Nodes {
             nodes: self,
             failed: 0,
             unknown: None,
+            round: VecDeque::new(),
             began: clock::now(),
         }
     }
@@ -101,6 +106,8 @@ pub(crate) struct Tries<'a> {
     /// The error of an earlier attempt with an unknown outcome. It is possible that a node executed
     /// that attempt.
     unknown: Option<Error>,
+    /// The errors of the latest attempts, one for each node. Older errors are out of date.
+    round: VecDeque<Error>,
     /// The time of the first attempt, as [`clock::now`] returns it.
     began: Duration,
 }
@@ -115,13 +122,18 @@ impl Tries<'_> {
             return false;
         }
         if may_be_done(error) {
-            self.unknown = Some(error.clone());
+            self.unknown = Some(best(self.unknown.take(), error.clone()));
         }
+        if self.round.len() == nodes {
+            self.round.pop_front();
+        }
+        self.round.push_back(error.clone());
         self.nodes.turn_from(address);
         self.failed += 1;
         let rounds = self.failed / nodes;
         if self.failed.is_multiple_of(nodes) {
-            if rounds >= ROUNDS || has_waited(error) {
+            let is_leaderless = self.round.iter().any(|it| it.is(Code::NoLeader));
+            if rounds >= ROUNDS || is_leaderless || has_waited(error) {
                 return false;
             }
             tokio::time::sleep(wait(rounds)).await;
@@ -136,17 +148,38 @@ impl Tries<'_> {
         is_unknown && now.saturating_sub(self.began) > REPEAT_MAX
     }
 
-    /// Chooses the error to return after the last attempt. If `last` is a temporary error and an
-    /// earlier attempt has an unknown outcome, this method returns the earlier error. In that case,
-    /// `last` would wrongly suggest that no node executed the request.
-    pub(crate) fn result(self, last: Error) -> Error {
+    /// Chooses the error to return after the last attempt of a write. If an attempt has an unknown
+    /// outcome, another temporary error would wrongly suggest that no node executed the request.
+    pub(crate) fn result(mut self, last: Error) -> Error {
+        match self.unknown.take() {
+            unknown if may_be_done(&last) => best(unknown, last),
+            Some(unknown) if worth_another(&last, true) => unknown,
+            _ => self.result_of_read(last),
+        }
+    }
+
+    /// Chooses the error to return after the last attempt of a request that changes nothing.
+    pub(crate) fn result_of_read(self, last: Error) -> Error {
         match worth_another(&last, true) {
-            true => self.unknown.unwrap_or(last),
+            true => best(self.round, last),
             // `last` is a final answer from a node, so it is more accurate than any
             // earlier error.
             false => last,
         }
     }
+}
+
+/// The error that says most about the cluster. Among equal ones, the latest.
+fn best(earlier: impl IntoIterator<Item = Error>, last: Error) -> Error {
+    let rank = |error: &Error| match error {
+        Error::Unreachable { .. } => 0,
+        Error::Timeout { .. } | Error::Broken { .. } => 1,
+        Error::Untrusted { .. } => 2,
+        _ if !has_waited(error) => 3,
+        _ => 4,
+    };
+    let better = earlier.into_iter().filter(|it| rank(it) > rank(&last));
+    better.max_by_key(rank).unwrap_or(last)
 }
 
 /// Returns the backoff time after `rounds` rounds of attempts. In one round, the client tries each
@@ -248,6 +281,45 @@ mod tests {
             asked += 1;
         }
         assert_eq!(asked, 3);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_best_of_the_latest_answers_is_told_whichever_node_was_asked_last() {
+        let refused = |code| Error::Problem(Box::new(Problem::new(code, "")));
+        let dead = || Error::Unreachable {
+            address: "a".into(),
+            why: "refused".into(),
+        };
+        // Each node fails as `first` says in the first round, and as `later` says from then on.
+        let told = async |first: &[Error; 3], later: &[Error; 3], is_write: bool| {
+            let nodes = nodes();
+            let mut tries = nodes.tries();
+            for (asked, error) in first.iter().chain(later.iter().cycle()).enumerate() {
+                if !tries.go_on(nodes.current(), error, true).await {
+                    return match is_write {
+                        true => (tries.result(error.clone()), asked + 1),
+                        false => (tries.result_of_read(error.clone()), asked + 1),
+                    };
+                }
+            }
+            unreachable!("the errors never end")
+        };
+        let (no_leader, leaving) = (refused(Code::NoLeader), refused(Code::Leaving));
+        for (turn, is_write) in (0..3).flat_map(|turn| [(turn, false), (turn, true)]) {
+            let turned = |mut errors: [Error; 3]| {
+                errors.rotate_left(turn);
+                errors
+            };
+            let all = turned([no_leader.clone(), leaving.clone(), dead()]);
+            assert_eq!(told(&all, &all, is_write).await, (no_leader.clone(), 3));
+            let all = turned([leaving.clone(), dead(), dead()]);
+            assert_eq!(told(&all, &all, is_write).await, (leaving.clone(), 12));
+            let gone = [dead(), dead(), dead()];
+            assert_eq!(told(&all, &gone, is_write).await, (dead(), 12));
+            let all = turned([no_leader.clone(), broken(), dead()]);
+            let expected = if is_write { &broken() } else { &no_leader };
+            assert_eq!(&told(&all, &all, is_write).await.0, expected);
+        }
     }
 
     #[tokio::test(start_paused = true)]

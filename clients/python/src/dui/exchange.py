@@ -16,7 +16,7 @@ import httpx
 
 from . import tls
 from .errors import BadAddress, Broken, Error, NoAnswer, NotUnderstood, Problem, Timeout, Unreachable, Untrusted
-from .nodes import Nodes, may_be_done, worth_another
+from .nodes import Nodes, best, may_be_done, worth_another
 from .reading import read
 from .waiting import Http, now
 
@@ -57,27 +57,25 @@ class Exchange:
 
     async def ask(self, call: Call, receive: Callable[[Body], Awaitable[T]]) -> T:
         """Sends a call. Returns the result of `receive` for the answer."""
-        failed = 0
-        # The error of a change that a node may have carried out.
-        unknown: Optional[Error] = None
+        errors: list[Error] = []
         began = now()
         while True:
             address = self.nodes.current
             try:
                 return await receive(await self._open(call, address))
             except Error as error:
-                failed += 1
-                is_unknown = call.method != "GET" and may_be_done(error)
+                errors.append(error)
+                # The tries of a change that a node may have carried out. Other errors would hide that.
+                unknown = [it for it in errors if call.method != "GET" and may_be_done(it)]
                 # If this process was paused for minutes, the managers might have forgotten the id
                 # of a change. Then the second write could replace a newer value.
-                is_late = bool(is_unknown or unknown) and now() - began > REPEAT_S_MAX
-                pause = None if is_late else self.nodes.pause_before_next(failed, address, error, call.repeatable)
+                is_late = bool(unknown) and now() - began > REPEAT_S_MAX
+                pause = None if is_late else self.nodes.pause_before_next(errors, address, call.repeatable)
                 if pause is None:
-                    if unknown and worth_another(error, True):
-                        raise unknown from error
+                    told = best(unknown or self.nodes.latest(errors))
+                    if told is not error and worth_another(error, True):
+                        raise told from error
                     raise
-                if is_unknown:
-                    unknown = error
             await self.http.sleep(pause)
 
     async def _open(self, call: Call, address: str) -> Body:

@@ -8,6 +8,9 @@ clients do not all reach the next node at the same moment.
 A client repeats a request in three cases: no node has received it, the node has refused it, or
 it is idempotent. Writes of shared entries are idempotent, because the second write stores the
 same value. Writes of consistent entries have an id, so the second write changes nothing.
+
+If all tries fail, the caller gets the error that says most. A node that knows no leader says more
+than a dead node, whichever of them was asked last.
 """
 
 from __future__ import annotations
@@ -71,22 +74,26 @@ class Nodes:
         if self._bases[current] == address:
             self._current = (current + 1) % len(self._bases)
 
-    def pause_before_next(self, failed: int, address: str, error: Error, repeatable: bool) -> Optional[float]:
+    def latest(self, errors: Sequence[Error]) -> Sequence[Error]:
+        """The last errors of a request, one for each node. Older errors are out of date."""
+        return errors[-len(self._bases) :]
+
+    def pause_before_next(self, errors: Sequence[Error], address: str, repeatable: bool) -> Optional[float]:
         """Uses the next node after a failure of a request.
 
-        `failed` is the number of failures of this request so far. Returns the seconds to wait
+        `errors` has the failures of this request so far. Returns the seconds to wait
         before the next try, or None if there is none. With only one node, the client never
         tries again, and the caller gets the error.
         """
-        count = len(self._bases)
+        count, error = len(self._bases), errors[-1]
         if count < 2 or not worth_another(error, repeatable):
             return None
         self.turn_from(address)
-        rounds, within = divmod(failed, count)
+        rounds, within = divmod(len(errors), count)
         if within:
             return 0
-        has_waited = isinstance(error, Problem) and error.code in HAS_WAITED
-        return pause(rounds) if rounds < ROUNDS and not has_waited else None
+        is_leaderless = any(isinstance(it, Problem) and it.code == "no_leader" for it in self.latest(errors))
+        return pause(rounds) if rounds < ROUNDS and not is_leaderless and not has_waited(error) else None
 
 
 def pause(rounds: int) -> float:
@@ -100,6 +107,21 @@ def worth_another(error: Error, repeatable: bool) -> bool:
     if isinstance(error, Problem):
         return error.code in NOTHING_DONE or repeatable and error.code in {"stalled", *HAS_WAITED}
     return isinstance(error, (Unreachable, Untrusted)) or repeatable and isinstance(error, (Timeout, Broken))
+
+
+def has_waited(error: Error) -> bool:
+    """Whether the node has already waited for a leader."""
+    return isinstance(error, Problem) and error.code in HAS_WAITED
+
+
+def best(errors: Sequence[Error]) -> Error:
+    """The error that says most about the cluster. Among equal ones, the latest."""
+
+    def rank(error: Error) -> tuple[bool, ...]:
+        is_reached = not isinstance(error, Unreachable)
+        return has_waited(error), isinstance(error, Problem), isinstance(error, Untrusted), is_reached
+
+    return max(reversed(errors), key=rank)
 
 
 def may_be_done(error: Error) -> bool:
