@@ -177,7 +177,10 @@ pub(crate) async fn found(world: &Arc<World>) -> Result<(), Broken> {
     }
     let run = async || world.processes().len() == MANAGERS.len();
     until("the managers run", run).await?;
-    for id in FOUNDERS {
+    // The founder that begins first becomes the leader. That must not always be the smallest disk.
+    let mut founders = FOUNDERS;
+    founders.rotate_left(world.below(FOUNDERS.len() as u64) as usize);
+    for id in founders {
         if let Some(founder) = world.process(id) {
             let begun = founder.group.begin(&FOUNDERS, KIND).await;
             begun.map_err(|error| broken("recovery", error.to_string()))?;
