@@ -21,14 +21,18 @@ enum Copy {
     Until(LogEnd),
 }
 
-/// The answers of the other managers, by their ids.
+/// The answers of the other managers.
 #[derive(Debug, Default)]
-pub(super) struct Copies(BTreeMap<NodeId, Copy>);
+pub(super) struct Copies {
+    answers: BTreeMap<NodeId, Copy>,
+    /// The end of this manager's log when it asked.
+    asked_at: LogEnd,
+}
 
 impl Copies {
     /// Forgets all answers.
     pub(super) fn clear(&mut self) {
-        self.0.clear();
+        self.answers.clear();
     }
 
     /// Whether this manager (`me`) has the longest log. `log` is the end of this manager's log, and
@@ -36,13 +40,15 @@ impl Copies {
     /// answered. If two logs are equally long, the manager with the higher id wins.
     pub(super) fn are_shorter(&mut self, log: LogEnd, me: NodeId, left: &[NodeId]) -> bool {
         // A manager that has ended may have passed on its log after the others answered.
-        if self.0.keys().any(|id| !left.contains(id)) {
+        // And a leader that has made this log longer may have made the others longer still.
+        if self.answers.keys().any(|id| !left.contains(id)) || log > self.asked_at {
             self.clear();
+            self.asked_at = log;
         }
         for id in left {
-            self.0.entry(*id).or_insert(Copy::Asked);
+            self.answers.entry(*id).or_insert(Copy::Asked);
         }
-        self.0.iter().all(|(id, copy)| match copy {
+        self.answers.iter().all(|(id, copy)| match copy {
             Copy::Asked => false,
             Copy::None => true,
             Copy::Until(other) => (*other, *id) < (log, me),
@@ -58,7 +64,7 @@ impl Copies {
         id: NodeId,
         status: Option<ManagerStatus>,
     ) -> bool {
-        let (Some(copy), Some(status)) = (self.0.get_mut(&id), status) else {
+        let (Some(copy), Some(status)) = (self.answers.get_mut(&id), status) else {
             return false;
         };
         let log = status.log.filter(|_| status.member == Some(own));
@@ -106,6 +112,19 @@ mod tests {
         assert!(longest(&mut copies), "cy is in another cluster");
         assert!(copies.handle(OWN, ANN, status(OWN, 9)));
         assert!(!longest(&mut copies));
+    }
+
+    #[test]
+    fn all_are_asked_again_when_the_own_log_has_grown() {
+        let mut copies = Copies::default();
+        assert!(!copies.are_shorter(until(8), BO, &[ANN]));
+        copies.handle(OWN, ANN, status(OWN, 9));
+        assert!(
+            !copies.are_shorter(until(10), BO, &[ANN]),
+            "ann may have 11"
+        );
+        copies.handle(OWN, ANN, status(OWN, 9));
+        assert!(copies.are_shorter(until(10), BO, &[ANN]));
     }
 
     #[test]
