@@ -363,7 +363,13 @@ impl Handle {
     /// # Errors
     /// [`HandleError::Stopped`].
     pub async fn leave(&self) -> Result<LeaveOutcome, HandleError> {
-        self.managers.depart(self.leave_timeout / 2).await;
+        // The data of the only voter without a disk is worth more than a quick goodbye.
+        let is_only_voter = self.group().is_some_and(|it| it.status.voters.len() == 1);
+        let limit = match is_only_voter && self.data_dir().is_none() {
+            true => self.leave_timeout - self.leave_timeout / 8,
+            false => self.leave_timeout / 2,
+        };
+        self.managers.depart(limit).await;
         let (reply, outcome) = oneshot::channel();
         self.core.request(Request::Leave(reply)).await?;
         outcome.await.map_err(|_| HandleError::Stopped)

@@ -252,27 +252,28 @@ impl Departure {
     /// a voter. The function stops trying after a timeout, because the other managers can continue
     /// without this manager.
     pub(crate) async fn go(mut self, ticket: Option<Ticket>, sender: mpsc::Sender<Message>) {
-        let by = Instant::now() + DEPART_MAX;
+        let mut by = Instant::now() + DEPART_MAX;
+        let before = self.group.watch_status().status();
+        if before.leads && self.ephemeral {
+            // Wait until another manager has replaced this manager as a voter. Otherwise,
+            // the next leader might be the only voter.
+            let is_late = timeout(PREPARE_MAX, &mut self.prepared).await.is_err();
+            // The data would end with the only voter. So it waits for a successor that is on its
+            // way, for as long as the node may take to leave.
+            let status = self.group.watch_status().status();
+            let is_coming = !status.learners.is_empty() || status.is_changing();
+            if is_late && is_coming && before.voters.len() == 1 {
+                let _ = (&mut self.prepared).await;
+                by = Instant::now() + DEPART_MAX;
+            }
+            // The new voter may have appeared only during this wait.
+            let voters = self.group.watch_status().status().voters;
+            self.others.extend(voters.difference(&before.voters));
+            self.others.sort_unstable();
+            self.others.dedup();
+        }
         let going = async {
-            let before = self.group.watch_status().status();
             if before.leads {
-                if self.ephemeral {
-                    // Wait until another manager has replaced this manager as a voter. Otherwise,
-                    // the next leader might be the only voter.
-                    let is_late = timeout(PREPARE_MAX, &mut self.prepared).await.is_err();
-                    // The only voter has nobody else to turn to. It does not abandon a successor
-                    // that is on its way.
-                    let status = self.group.watch_status().status();
-                    let is_coming = !status.learners.is_empty() || status.is_changing();
-                    if is_late && is_coming && before.voters.len() == 1 {
-                        let _ = (&mut self.prepared).await;
-                    }
-                    // The new voter may have appeared only during this wait.
-                    let voters = self.group.watch_status().status().voters;
-                    self.others.extend(voters.difference(&before.voters));
-                    self.others.sort_unstable();
-                    self.others.dedup();
-                }
                 self.hand_over(by).await?;
             }
             if self.ephemeral {
