@@ -7,7 +7,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use dui_core::ManagersKeyError;
+use dui_core::{Fatal, ManagersKeyError};
 use dui_disk::{FILES_REMEDY, is_out_of_files};
 
 use crate::host::holder::Holder;
@@ -19,6 +19,9 @@ use crate::storage::StorageError;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
+    /// The data directory is a copy of that of a running node.
+    #[error(transparent)]
+    Copied(Fatal),
     /// The node can be reached from the network, but has no cluster key.
     #[error(
         "{address} is reachable from the network, and this node has no cluster key: make one with \

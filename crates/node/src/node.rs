@@ -39,7 +39,7 @@ use crate::options::{CLOCK_AHEAD_MAX_MIN, Options};
 use crate::own::tags::check_tags;
 use crate::own::{managers_keys, own_keys, own_tags};
 use crate::query::{Desk, QueryService};
-use crate::rpc::{Prover, RpcClient, RpcServer};
+use crate::rpc::{Prover, RpcClient, RpcServer, runs_at};
 use crate::storage::small_files::SmallFiles;
 use crate::storage::{Reckoning, State, StorageError, Store, Writer, off_thread};
 use crate::streams::{Security, Streams};
@@ -155,12 +155,31 @@ impl Node {
         }
         let home = Home::open(location.clone(), options.peer_port)?;
         let bound = home.bound();
-        let (state, store, written) = match &options.data_dir {
-            Some(dir) => off_thread(dir, move |dir| remember(Some(dir), manager)).await?,
-            None => remember(None, manager)?,
+        let address = home.advertised();
+        let (mut state, store, written) = match &options.data_dir {
+            Some(dir) => off_thread(dir, move |dir| remember(Some(dir), manager, address)).await?,
+            None => remember(None, manager, address)?,
         };
         let id = state.id;
         let store = store.map(Arc::new);
+        let security = Arc::new(Security::new(options.cluster.clone(), options.keys.clone()));
+        security.managers.send_replace(keys.clone());
+        let (core, requests) = CoreHandle::new();
+        let prover = Prover {
+            me: id,
+            security: security.clone(),
+            core: core.clone(),
+        };
+        if let Some(store) = &store
+            && let Some(other) = state.address.replace(address).filter(|it| *it != address)
+        {
+            let is_own_socket = listens_at(*bound.borrow(), other);
+            if !is_own_socket && runs_at(&prover, &options.cluster, location.bind(), other).await {
+                return Err(StartError::Copied(Fatal::Copied { id, other }));
+            }
+            let (kept, moved) = (store.clone(), state.clone());
+            off_thread(store.dir(), move |_| kept.save_at_start(&moved)).await?;
+        }
         let small_files = store.as_ref().map(Arc::downgrade).map(SmallFiles);
         let (data_dir, kept) = match store.clone() {
             Some(store) => {
@@ -176,8 +195,6 @@ impl Node {
         let (had_log, expects) = (written.group.is_some(), options.expect.is_some());
         let monitor = Monitor::new(had_log, expects, progress.unwrap_or_default());
         let kit = Kit::of(&options);
-        let security = Arc::new(Security::new(options.cluster.clone(), options.keys.clone()));
-        security.managers.send_replace(keys.clone());
         let setup = Setup {
             me: id,
             cluster: options.cluster.clone(),
@@ -199,7 +216,7 @@ impl Node {
             id,
             run: RunId(clock::fresh_u128().map_err(StartError::Entropy)?),
             incarnation: state.incarnation,
-            address: home.advertised(),
+            address,
             keys: options.keys,
             known: state.known.clone(),
             forgotten: state.forgotten,
@@ -229,12 +246,6 @@ impl Node {
         let links = links.iter().filter(|line| line.error.is_none());
         peer.set_links(&links.map(|line| line.name).collect::<Vec<_>>());
         let budget = Budget::new(usize::try_from(options.request_bytes_max).unwrap_or(usize::MAX));
-        let (core, requests) = CoreHandle::new();
-        let prover = Prover {
-            me: id,
-            security: security.clone(),
-            core: core.clone(),
-        };
         let rpc_server = RpcServer::new(setup.cluster.clone(), prover.clone(), budget.clone());
         let rpc_server = Arc::new(rpc_server);
         let tunnels = rpc_server.tunnels();
@@ -388,6 +399,12 @@ impl Node {
     }
 }
 
+/// Whether a connection to `address` would reach the socket that is bound to `bound`.
+fn listens_at(bound: SocketAddr, address: SocketAddr) -> bool {
+    let is_local = || std::net::UdpSocket::bind((address.ip(), 0)).is_ok();
+    bound == address || bound.ip().is_unspecified() && bound.port() == address.port() && is_local()
+}
+
 /// Subscribes to the kernel's notifications about network changes, if possible.
 fn watch_network() -> Option<Watch> {
     let watch = Watch::new();
@@ -402,10 +419,11 @@ fn watch_network() -> Option<Watch> {
 
 /// Reads the id of this node from the data directory, or creates a new id. The node's incarnation
 /// number increases at each start. The incarnation is written to disk before it is sent to any
-/// other node.
+/// other node. `address` is stored only if the directory has none yet.
 fn remember(
     dir: Option<&Path>,
     manager: bool,
+    address: SocketAddr,
 ) -> Result<(State, Option<Store>, Written), StartError> {
     let (store, kept) = match dir {
         Some(dir) => {
@@ -419,12 +437,14 @@ fn remember(
     let mut state = match kept {
         Some(kept) => State {
             incarnation,
+            address: kept.address.or(Some(address)),
             ..kept
         },
         None => State {
             id: fresh_id()?,
             incarnation,
             founding: false,
+            address: Some(address),
             known: Vec::new(),
             forgotten: Vec::new(),
             contacts: Vec::new(),
@@ -518,18 +538,21 @@ mod tests {
     #![allow(clippy::unwrap_used)]
 
     use std::future::Future;
+    use std::net::{IpAddr, Ipv4Addr};
     use std::task::{Context, Poll, Waker};
 
     use dui_managers::ids::ClusterId;
 
     use super::*;
 
+    const HERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 7781);
+
     #[test]
     fn an_id_lives_as_long_as_its_directory_and_its_incarnation_only_grows() {
         let dir = tempfile::tempdir().unwrap();
         let mut last = None;
         for _ in 0..3 {
-            let (state, _store, _) = remember(Some(dir.path()), true).unwrap();
+            let (state, _store, _) = remember(Some(dir.path()), true, HERE).unwrap();
             let (id, incarnation) = *last.get_or_insert((state.id, Incarnation(0)));
             assert_eq!(state.id, id);
             assert!(state.incarnation > incarnation);
@@ -540,7 +563,7 @@ mod tests {
     #[test]
     fn if_the_disk_is_full_a_start_removes_what_a_crash_has_left_unfinished() {
         let dir = tempfile::tempdir().unwrap();
-        let (state, store, mut written) = remember(Some(dir.path()), true).unwrap();
+        let (state, store, mut written) = remember(Some(dir.path()), true, HERE).unwrap();
         let (store, group) = (store.unwrap(), ClusterId(6));
         written.group = Some(group);
         let place = record_file::group_dir(dir.path(), group);
@@ -575,8 +598,8 @@ mod tests {
 
     #[test]
     fn without_a_directory_every_start_is_a_new_node() {
-        let (first, ..) = remember(None, true).unwrap();
-        let (second, ..) = remember(None, true).unwrap();
+        let (first, ..) = remember(None, true, HERE).unwrap();
+        let (second, ..) = remember(None, true, HERE).unwrap();
         assert_ne!(first.id, second.id);
     }
 }

@@ -399,8 +399,8 @@ fn two_nodes_with_one_copied_identity_end_as_one() {
             .iter()
             .any(|(_, event)| matches!(event, Event::Fatal(_)))
     };
-    assert!(fatal(&town, "bo"), "bo has the lower incarnation");
-    assert!(!fatal(&town, "cy"));
+    assert!(fatal(&town, "cy"), "cy has come later");
+    assert!(!fatal(&town, "bo"));
 }
 
 #[test]
@@ -419,8 +419,18 @@ fn two_copies_without_a_witness_find_each_other_too() {
                 .iter()
                 .any(|(_, event)| matches!(event, Event::Fatal(_)))
         };
-        assert!(fatal("bo") && !fatal("cy"), "the lower incarnation stops");
+        assert!(fatal("cy") && !fatal("bo"), "the later one stops");
     }
+}
+
+#[test]
+fn a_node_that_wakes_beside_the_copy_that_took_its_place_stops() {
+    let mut town = Town::of(13, ["ann", "bo", "cy"]);
+    town.kill("cy").copy_identity("bo", "cy").stop("bo");
+    town.run(secs(20)).start("cy").run(secs(5));
+    town.resume("bo").run(secs(10));
+    let runs = |name| town.resident(name).peer().is_some();
+    assert!(runs("cy") && !runs("bo"));
 }
 
 #[test]

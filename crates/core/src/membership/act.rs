@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use crate::id::NodeId;
 use crate::types::Event;
-use crate::wire::{MemberRecord, Subject, Verdict};
+use crate::wire::{MemberInfo, MemberRecord, Subject, Verdict};
 
 /// A task for the caller.
 #[derive(Debug, PartialEq)]
@@ -59,6 +59,10 @@ pub(crate) enum Act {
     Refute,
     /// This member has a new address. Discard all state about the path to its old address.
     Moved(NodeId),
+    /// Send a hello to this address, at which a process has this node's id.
+    Greet(SocketAddr),
+    /// Send this record of another process to the listed member with the same id.
+    Warn(MemberInfo),
     /// Pass this event on to the application.
     Tell(Event),
 }

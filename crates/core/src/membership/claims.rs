@@ -1,10 +1,9 @@
-//! Claims: tracks nodes that claim the address or the id of another node.
+//! Claims: tracks nodes that claim the address of another node.
 //!
 //! A report from a third node is not enough to decide which node owns an address. So each claim is
 //! stored here until the node at that address answers a probe, or until the claim expires.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::clock::Mono;
@@ -28,8 +27,6 @@ struct Claim {
 #[derive(Debug, Default)]
 pub(super) struct Claims {
     newcomers: BTreeMap<NodeId, Claim>,
-    /// A node at another address that seems to have the same id as this node.
-    rival: Option<MemberInfo>,
 }
 
 impl Claims {
@@ -64,16 +61,6 @@ impl Claims {
     /// Drops expired claims.
     pub(super) fn tidy(&mut self, now: Mono) {
         self.newcomers.retain(|_, claim| claim.expires > now);
-    }
-
-    /// Records that another node seems to use our id. Returns the address of that node.
-    pub(super) fn set_rival(&mut self, info: MemberInfo) -> SocketAddr {
-        self.rival.insert(info).address
-    }
-
-    /// Removes and returns the other node's claim to our id.
-    pub(super) fn take_rival(&mut self) -> Option<MemberInfo> {
-        self.rival.take()
     }
 }
 

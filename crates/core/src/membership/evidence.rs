@@ -19,7 +19,7 @@ use super::story::Fact;
 use crate::bugs::Bug;
 use crate::clock::Now;
 use crate::id::NodeId;
-use crate::types::{Event, Fatal, MemberState};
+use crate::types::{Event, MemberState};
 use crate::wire::{Subject, Verdict};
 
 impl Membership {
@@ -83,7 +83,7 @@ impl Membership {
             Reason::Claim(newcomer) => {
                 self.claims.take(newcomer);
             }
-            Reason::OwnId => self.meet_rival(ack.from),
+            Reason::OwnId => self.meet_rival(now, Some(ack.from)),
         }
     }
 
@@ -310,16 +310,7 @@ impl Membership {
                     self.start_probe(now, silence.reason, silence.address, rng);
                 }
             }
-            // A member record has our id but another address, and no node answers at that address.
-            // So the record comes from an earlier run of this node. Raise our incarnation above the
-            // incarnation in that record.
-            Reason::OwnId => {
-                if let Some(rival) = self.claims.take_rival()
-                    && rival.incarnation >= self.myself().incarnation
-                {
-                    self.raise_incarnation(now, rival.incarnation);
-                }
-            }
+            Reason::OwnId => self.meet_rival(now, None),
         }
     }
 
@@ -472,21 +463,5 @@ impl Membership {
 
     fn report(&mut self, to: NodeId, seq: u32, verdict: Verdict) {
         self.acts.push_back(Act::Report { to, seq, verdict });
-    }
-
-    // --- our own id ---
-
-    /// Handles an answer from a node that seems to have our id. If that node really has our id and
-    /// has a higher incarnation, this node stops.
-    fn meet_rival(&mut self, from: NodeId) {
-        let Some(rival) = self.claims.take_rival() else {
-            return;
-        };
-        let mine = self.myself();
-        if from == mine.id && (mine.incarnation, mine.run) < (rival.incarnation, rival.run) {
-            let (id, other) = (mine.id, rival.address);
-            self.acts
-                .push_back(Act::Tell(Event::Fatal(Fatal::Copied { id, other })));
-        }
     }
 }

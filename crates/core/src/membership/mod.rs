@@ -15,6 +15,7 @@ mod act;
 mod addresses;
 mod awareness;
 mod claims;
+mod clones;
 mod confirm;
 mod crashes;
 mod damping;
@@ -47,6 +48,7 @@ use crate::types::{Event, ForgetError, ForgetReason, Histogram, Member, MemberSt
 use crate::wire::{MemberInfo, MemberRecord, Subject};
 pub(crate) use act::{Act, Cause, Heard};
 use claims::Claims;
+use clones::Clones;
 use crashes::Crashes;
 use damping::Damping;
 use entry::Entry;
@@ -75,6 +77,7 @@ pub(crate) struct Membership {
     crashes: Crashes,
     damping: Damping,
     claims: Claims,
+    clones: Clones,
     reaper: Reaper,
     leaving: bool,
     acts: VecDeque<Act>,
@@ -105,6 +108,7 @@ impl Membership {
             crashes: Crashes::new(tuning.witnesses),
             damping: Damping::default(),
             claims: Claims::default(),
+            clones: Clones::new(me.incarnation.0),
             reaper: Reaper::new(now.mono),
             leaving: false,
             acts: VecDeque::new(),
@@ -293,7 +297,7 @@ impl Membership {
         }
         self.detector.thaw(now.mono);
         self.crashes.close_all();
-        self.claims.take_rival();
+        self.clones.rival = None;
         self.suspects.be_quiet(now.mono);
         self.suspects.postpone(gap);
         // Announce a higher incarnation only if the pause was long enough for a suspicion to
@@ -303,6 +307,8 @@ impl Membership {
         if !self.leaving && self.suspects.can_end_within(gap) {
             let mine = self.myself().incarnation;
             self.raise_incarnation(now, mine);
+            // A copy of this node may have taken its place, and have the newer data by now.
+            self.clones.since_ms = self.clones.since_ms.max(now.wall_ms);
         }
     }
 
@@ -347,6 +353,7 @@ impl Membership {
         }
         for (at, why) in [
             (Some(self.detector.deadline()), Timer::Probe),
+            (self.clones.deadline(), Timer::Probe),
             (self.suspects.deadline(), Timer::Suspicion),
             (self.crashes.deadline(), Timer::Confirmation),
         ] {
@@ -375,6 +382,7 @@ impl Membership {
         if self.leaving {
             return;
         }
+        self.release_held(now, rng);
         if self.detector.is_round_due(now.mono) {
             self.begin_round(now, round_ms, spared, rng);
         }

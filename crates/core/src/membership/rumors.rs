@@ -71,6 +71,9 @@ impl Membership {
             None if full => return Heard::Old,
             None => {}
         }
+        if let Some(heard) = self.hold_back(now, &info) {
+            return heard;
+        }
         if self.table.others_at(info.address, info.id).is_empty() {
             self.admit(now, info);
             return Heard::News;
@@ -347,32 +350,6 @@ impl Membership {
         Heard::News
     }
 
-    /// Handles a member record that has this node's id. The record may date from before a restart,
-    /// or come from a copy of this node.
-    fn handle_rival(&mut self, now: Now, info: MemberInfo, rng: &mut ChaCha12Rng) -> Heard {
-        let mine = self.myself();
-        // A node that is leaving must not raise its incarnation, because a higher
-        // incarnation would make it alive again.
-        let made_up = made_up(now, info.incarnation, mine.incarnation);
-        if info.run == mine.run || self.leaving || made_up {
-            return Heard::Old;
-        }
-        if info.address == mine.address {
-            // The record dates from before this node's restart. Our incarnation is derived from the
-            // clock, so it is usually higher than the record's incarnation. If our incarnation is
-            // not higher, raise it.
-            if info.incarnation >= mine.incarnation {
-                self.raise_incarnation(now, info.incarnation);
-            }
-            return Heard::Old;
-        }
-        if !self.detector.is_probing(Reason::OwnId) {
-            let address = self.claims.set_rival(info);
-            self.start_probe(now, Reason::OwnId, address, rng);
-        }
-        Heard::Old
-    }
-
     fn refute_above(&mut self, now: Now, accused: Incarnation) -> Heard {
         let mine = self.myself().incarnation;
         if self.leaving || accused < mine || made_up(now, accused, mine) {
@@ -399,6 +376,6 @@ fn is_ahead(now: Now, incarnation: Incarnation) -> bool {
 /// Whether `incarnation` is too far ahead of our clock, and also higher than `held`, the stored
 /// incarnation. No node accepts such an incarnation. If this node raised its own incarnation that
 /// high, all other nodes would refuse this node.
-fn made_up(now: Now, incarnation: Incarnation, held: Incarnation) -> bool {
+pub(super) fn made_up(now: Now, incarnation: Incarnation, held: Incarnation) -> bool {
     incarnation > held && is_ahead(now, incarnation)
 }

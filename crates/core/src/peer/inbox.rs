@@ -218,7 +218,7 @@ impl Peer {
         } else if let Some(seq) = packet.probe.ping {
             // Without a cluster key, answer the ping although the sender has not proven its
             // address. The ack reveals only the id of this node, which any node may ask for.
-            answer = self.answer_to_ping(now, seq, false);
+            answer = self.answer_to_ping(now, packet.from, seq, false);
         }
         // The other node may have sent a challenge, too. Echoing its cookie costs nothing.
         answer.echo = packet.challenge;

@@ -3,8 +3,8 @@
 use super::Peer;
 use crate::clock::Now;
 use crate::membership::{Act, Cause};
-use crate::types::{Event, ForgetReason, Known};
-use crate::wire::{self, Body, Path, Relay};
+use crate::types::{Event, ForgetReason, Known, MemberState};
+use crate::wire::{self, Body, MemberRecord, Path, Relay};
 
 /// Maximum number of members in one rumor. Each takes about 30 bytes, so the
 /// rumor fits into a packet.
@@ -100,6 +100,12 @@ impl Peer {
             Act::Moved(id) => {
                 self.outbox.detours.forget(id);
                 self.close_all(self.streams.with(id));
+            }
+            Act::Greet(address) => self.greet_back(address),
+            Act::Warn(info) => {
+                let (id, state) = (info.id, MemberState::Alive);
+                packet.members.records.push(MemberRecord { info, state });
+                self.send_to(id, packet);
             }
             Act::Tell(event) => self.member_event(now, event),
         }

@@ -89,12 +89,13 @@ impl Peer {
         }
         if let Some(seq) = packet.probe.ack {
             let by_packet = matches!(path, Path::Packet(_));
+            self.membership.hear_since(packet.probe.clock);
             self.membership
                 .hear_ack(now, seq, from, by_packet, &mut self.rng);
         } else if let Some(seq) = packet.probe.ping
             && path.address() != self.config.address
         {
-            let answer = self.answer_to_ping(now, seq, packet.brief);
+            let answer = self.answer_to_ping(now, from, seq, packet.brief);
             self.send_both_ways(path, from, answer);
         }
         self.drain_acts(now);
@@ -195,7 +196,7 @@ impl Peer {
     fn handle_probe(&mut self, now: Now, path: Path, packet: &Packet) {
         let (from, said) = (packet.from, &packet.probe);
         if let Some(seq) = said.ping {
-            let mut answer = self.answer_to_ping(now, seq, packet.brief);
+            let mut answer = self.answer_to_ping(now, from, seq, packet.brief);
             if packet
                 .digest
                 .is_some_and(|theirs| answer.digest != Some(theirs))
@@ -433,7 +434,7 @@ impl Peer {
 
     /// Builds the ack for a probe. The sender might expect another node, which had our address
     /// before. The ack contains our id, so the sender learns which node uses the address now.
-    pub(super) fn answer_to_ping(&self, now: Now, seq: u32, brief: bool) -> Packet {
+    pub(super) fn answer_to_ping(&self, now: Now, from: NodeId, seq: u32, brief: bool) -> Packet {
         let mut answer = self.outbox.packer.empty();
         // A brief packet contains only half of the sender's id. If the probe was brief, its sender
         // already knows our whole id, so the answer can be brief, too.
@@ -443,6 +444,9 @@ impl Peer {
         // Only some acks contain the wall clock. The random sequence number of the probe
         // decides which acks contain it.
         answer.probe.clock = seq.is_multiple_of(CLOCK_EVERY).then_some(now.wall_ms);
+        if from == self.config.id {
+            answer.probe.clock = Some(self.membership.since_ms());
+        }
         answer
     }
 

@@ -205,9 +205,9 @@ pub enum Fatal {
         /// The id of this node.
         id: NodeId,
     },
-    /// Another process runs with this node's id.
+    /// Another process runs with this node's id, and has run for longer.
     #[error(
-        "another node at {other} runs with this node's id {id}: the data directory was copied; give this one a fresh data directory"
+        "another node at {other} already runs with this node's id {id}: the data directory was copied. If this is the copy, give it a fresh data directory; if the other node is, stop it and start this one again"
     )]
     Copied {
         /// The id of this node.

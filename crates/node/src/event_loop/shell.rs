@@ -338,7 +338,12 @@ impl Shell {
 
     /// Finishes the pending writes to the data directory. Returns the fatal error, if any.
     pub(crate) async fn finish(mut self) -> Option<Fatal> {
-        if let Some(dir) = self.data_dir.take() {
+        if let Some(mut dir) = self.data_dir.take() {
+            if let Some(Fatal::Copied { other, .. }) = self.fatal {
+                // The next start asks there first, so a restart loop does not disturb the cluster.
+                dir.state.set_address(other);
+                let _ = dir.state.write(self.peer.to_keep(false)).await;
+            }
             dir.entries.finish().await;
             dir.state.finish().await;
         }
@@ -384,6 +389,7 @@ impl Shell {
                     // The write below may wait for a sync. So first send the replies that are
                     // ready.
                     self.replies.send();
+                    dir.state.set_address(self.peer.this().member.address);
                     // Ignore errors. If the write fails, the writer logs the error and tries again.
                     let _ = dir.state.write(record).await;
                 }

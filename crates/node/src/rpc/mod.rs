@@ -21,6 +21,7 @@
 mod assembly;
 mod client;
 mod connection;
+mod original;
 mod proof;
 mod server;
 mod silence;
@@ -32,6 +33,7 @@ use dui_core::{ClusterName, NodeId};
 use prost::Message;
 
 pub(crate) use client::RpcClient;
+pub(crate) use original::runs_at;
 pub(crate) use proof::Prover;
 pub(crate) use server::{Caller, RpcServer, Service, is_hello};
 pub(crate) use tunnels::Tunnels;

@@ -5,6 +5,8 @@
 //! the JSON, and does not mistake a newer format for damage. Unknown JSON fields are ignored. So an
 //! older dui can read a file that a newer dui has written, if the format version is the same.
 
+use std::net::SocketAddr;
+
 use dui_core::{Incarnation, Known, NodeId};
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +34,8 @@ struct Body {
     /// Older state files do not have this field.
     #[serde(default)]
     founding: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    address: Option<SocketAddr>,
     known: Vec<KnownLine>,
     forgotten: Vec<String>,
     /// For each other node: the time when this node last exchanged shared entries with that node.
@@ -59,6 +63,7 @@ pub(super) fn encode(state: &State) -> Vec<u8> {
         id: state.id.to_string(),
         incarnation: state.incarnation.0,
         founding: state.founding,
+        address: state.address,
         known: state
             .known
             .iter()
@@ -112,6 +117,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<State, FormatError> {
         id: parse(&body.id, "id")?,
         incarnation: Incarnation(body.incarnation),
         founding: body.founding,
+        address: body.address,
         known: body
             .known
             .into_iter()
@@ -151,6 +157,7 @@ mod tests {
             id: NodeId(0x0123_4567_89ab_cdef_0123_4567_89ab_cdef),
             incarnation: Incarnation(u64::MAX),
             founding: true,
+            address: "[fd00::8]:7781".parse().ok(),
             known: vec![Known {
                 id: NodeId(1),
                 address: "[fd00::7]:7781".parse().unwrap(),

@@ -455,6 +455,7 @@ mod tests {
             id: NodeId(7),
             incarnation: Incarnation(1_000),
             founding: true,
+            address: None,
             known: vec![Known {
                 id: NodeId(8),
                 address: "127.0.0.1:7782".parse().unwrap(),

@@ -1,5 +1,7 @@
 //! State: what a node stores about itself and its peers.
 
+use std::net::SocketAddr;
+
 use dui_core::{Incarnation, Known, NodeId};
 
 use super::reckoning::Reckoning;
@@ -13,6 +15,8 @@ pub(crate) struct State {
     pub(crate) incarnation: Incarnation,
     /// Whether this manager has written its bootstrap record. If so, the record file must exist.
     pub(crate) founding: bool,
+    /// Where a process with this id has last run. `None` in the state of an older release.
+    pub(crate) address: Option<SocketAddr>,
     /// The last known peers of the node, most recent first.
     pub(crate) known: Vec<Known>,
     /// The ids of the members that an operator has removed permanently.

@@ -13,6 +13,7 @@
 //! missing files.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,6 +36,7 @@ type Job = Option<(u64, Record)>;
 #[derive(Debug)]
 pub(crate) struct Writer {
     jobs: watch::Sender<Job>,
+    address: watch::Sender<Option<SocketAddr>>,
     tried: watch::Receiver<Tried>,
     task: JoinHandle<()>,
 }
@@ -52,15 +54,27 @@ impl Writer {
     pub(crate) fn start(store: Arc<Store>, state: &State) -> Self {
         let (jobs, incoming) = watch::channel(None);
         let (outgoing, tried) = watch::channel(Tried::default());
+        let address = watch::Sender::new(state.address);
         let disk = Disk {
             store,
+            address: address.subscribe(),
             id: state.id,
             founding: state.founding,
             failing: false,
             ailing: false,
         };
         let task = tokio::spawn(write_jobs(disk, incoming, outgoing));
-        Self { jobs, tried, task }
+        Self {
+            jobs,
+            address,
+            tried,
+            task,
+        }
+    }
+
+    /// Sets the address that is stored with the next record.
+    pub(crate) fn set_address(&self, address: SocketAddr) {
+        self.address.send_replace(Some(address));
     }
 
     /// Stores `record`. If the record is urgent, this function waits until the record is durable or
@@ -145,6 +159,7 @@ struct Disk {
     store: Arc<Store>,
     id: NodeId,
     founding: bool,
+    address: watch::Receiver<Option<SocketAddr>>,
     /// Whether the last write has failed.
     failing: bool,
     /// Whether the last attempt to recreate missing files has failed.
@@ -185,6 +200,7 @@ impl Disk {
             id: self.id,
             incarnation: record.incarnation,
             founding: self.founding,
+            address: *self.address.borrow(),
             known: record.known.clone(),
             forgotten: record.forgotten.clone(),
             contacts: record.contacts.clone(),
@@ -245,6 +261,7 @@ mod tests {
             id: ID,
             incarnation: Incarnation(0),
             founding: false,
+            address: None,
             known: vec![],
             forgotten: vec![],
             contacts: vec![],

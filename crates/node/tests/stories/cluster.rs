@@ -178,25 +178,25 @@ async fn a_forgotten_node_learns_it_and_stops() {
 }
 
 #[tokio::test]
-async fn of_a_copied_directory_one_node_stops() {
+async fn a_copied_directory_does_not_start_until_the_original_has_stopped() {
     let town = Town::new();
-    let _witness = town.start("witness").await;
     let (dir, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let mut original = Node::start(town.options_with_dir("original", dir.path()))
+    let original = Node::start(town.options_with_dir("original", dir.path()))
         .await
         .unwrap();
     copy_all(dir.path(), copy.path());
-    let mut copied = Node::start(town.options_with_dir("copied", copy.path()))
-        .await
-        .unwrap();
-    let stopped = async {
-        tokio::select! {
-            fatal = original.stopped() => fatal,
-            fatal = copied.stopped() => fatal,
-        }
-    };
-    let fatal = timeout(PATIENCE, stopped).await.unwrap().unwrap();
-    assert!(fatal.to_string().contains("copied"), "{fatal}");
+    let start = || Node::start(town.options_with_dir("copied", copy.path()));
+    for _ in 0..2 {
+        let refused = start().await.unwrap_err().to_string();
+        let address = original.peer_address().to_string();
+        assert!(
+            refused.contains("copied") && refused.contains(&address),
+            "{refused}"
+        );
+    }
+    let id = original.handle().this().await.unwrap().member.id;
+    original.stop().await;
+    assert_eq!(start().await.unwrap().member().id, id);
 }
 
 fn copy_all(from: &Path, to: &Path) {

@@ -103,6 +103,7 @@ fn shell(peer: Peer, store: &Arc<Store>) -> Shell {
         id: this.member.id,
         incarnation: Incarnation(1),
         founding: false,
+        address: None,
         known: Vec::new(),
         forgotten: Vec::new(),
         contacts: Vec::new(),
