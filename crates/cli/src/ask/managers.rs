@@ -6,6 +6,7 @@ use super::client::client;
 use crate::args::{ManagersArgs, ManagersCommand, VoterArgs};
 use crate::failure::Failure;
 use crate::screen::Screen;
+use crate::stderr;
 use crate::table::{Cell, Layout, Table};
 use crate::text::{Paint, Text};
 
@@ -21,12 +22,18 @@ pub(crate) async fn managers(args: ManagersArgs) -> Result<(), Failure> {
             return report(&args, &manager, what);
         }
         Some(ManagersCommand::Demote(args)) => {
-            let manager = client(&args.ask)?.demote(&args.node).await?;
-            let what = match manager.part {
-                Part::Standby => "stands by",
-                _ => "still votes, and becomes a stand-by when another manager replaces it",
-            };
-            return report(&args, &manager, what);
+            let client = client(&args.ask)?;
+            let manager = client.demote(&args.node).await?;
+            if manager.part != Part::Standby {
+                let what = "still votes, and becomes a stand-by when another manager replaces it";
+                return report(&args, &manager, what);
+            }
+            report(&args, &manager, "stands by")?;
+            // The demotion is done, whether or not the list can be had.
+            if let Some(line) = client.managers().await.ok().and_then(|it| remaining(&it)) {
+                stderr::write(Text::line(line).as_str());
+            }
+            return Ok(());
         }
         None => {}
     }
@@ -39,6 +46,20 @@ pub(crate) async fn managers(args: ManagersArgs) -> Result<(), Failure> {
     // A node of an older release does not know the lag. The other columns are still of use.
     let lags = client.lag().await.unwrap_or_default();
     Ok(screen.print(&table(&list, &lags, screen.layout()))?)
+}
+
+/// Says which managers still vote.
+fn remaining(list: &ManagerList) -> Option<String> {
+    let votes = |it: &&Manager| matches!(it.part, Part::Leader | Part::Voter);
+    let voters = list.managers.iter().filter(votes);
+    match &voters.map(|it| it.name.as_str()).collect::<Vec<_>>()[..] {
+        [] => None,
+        [only] => Some(format!(
+            "dui: only {only} votes now, so the cluster survives no failure. The number of voters \
+             is odd: start another manager"
+        )),
+        names => Some(format!("dui: {} vote now", names.join(", "))),
+    }
 }
 
 fn report(args: &VoterArgs, manager: &Manager, what: &str) -> Result<(), Failure> {
