@@ -125,10 +125,11 @@ network: binary
 ui: binary
 	@python3 -m tests.ui.stories
 
-# Managers with the files of a release, and with damaged files.
+# Managers with the files of a release, with damaged files, and with copies of their files.
 copies: binary
 	@python3 -m tests.compat.stories
 	@python3 -m tests.robustness.stories
+	@python3 -m tests.robustness.copies
 
 checker:
 	@cargo build --quiet --workspace --bin dui-linearizability

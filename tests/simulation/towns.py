@@ -15,7 +15,8 @@ LIVES = 3_000
 KINDS = ("on_loopback_there_is_one_cluster_and_it_comes_back",
          "on_a_network_with_partitions_the_expected_managers_create_one_cluster",
          "managers_with_unlike_disks_create_one_cluster_or_say_why_not_and_elect_a_leader")
-MISTAKES = "the_town_finds_each_rule_that_is_taken_out"
+COPIES = "a_copy_never_harms_the_original"
+MISTAKES = ("the_town_finds_each_rule_that_is_taken_out", "the_town_finds_each_way_in_which_a_copy_does_harm")
 
 
 def main(show):
@@ -28,7 +29,8 @@ def main(show):
     passed = re.findall(r"^test manager::tests::(\w+) \.\.\. ok$", run.stdout, re.MULTILINE)
     for kind in KINDS:
         show.must(kind in passed, f"{LIVES} lives: {kind}")
-    show.must(MISTAKES in passed, "each deliberate mistake is found")
+    show.must(COPIES in passed, f"{LIVES // 3} lives: {COPIES}")
+    show.must(set(MISTAKES) <= set(passed), "each deliberate mistake is found")
     show.must(run.returncode == 0, f"all tests pass (exit {run.returncode})")
 
 

@@ -24,6 +24,20 @@ pub(crate) enum Bug {
     LeaverHidesCluster,
     /// A manager without a cluster waits for its next routine check when it meets a voter.
     JoinsLate,
+    /// A node follows the cluster with the highest revision.
+    FollowsHighestRevision,
+    /// A node follows a cluster that it has seen beside its own, as soon as its own has no majority.
+    ForgetsRivals,
+    /// A copy confirms its news to nodes without a cluster, although the original runs.
+    CopyTakesNewcomers,
+    /// A manager without a majority resets itself for any successor of its cluster.
+    ResetsForAnyCopy,
+    /// A leader only overrules news that is ahead of its log.
+    IgnoresRewind,
+    /// A leader whose log has gone back in time leaves the revision of the entries as it is.
+    RaisesOnlyItsToken,
+    /// A manager that was removed from the voters believes its log, which lacks the removal.
+    FormerVoterTrustsLog,
 }
 
 /// The deliberate mistake that a test has switched on, if any. Outside of tests, there is

@@ -11,6 +11,7 @@ pub mod bootstrap;
 mod bugs;
 pub mod claims;
 pub mod election_timeout;
+mod fork;
 pub mod ids;
 pub mod join;
 pub mod leadership;
@@ -18,6 +19,8 @@ pub mod manager;
 pub mod polling;
 pub mod readiness;
 pub mod rpc;
+#[doc(hidden)]
+pub mod standing;
 pub mod state;
 pub mod status;
 pub mod version;

@@ -316,3 +316,30 @@ fn news_told_at_once_reach_each_in_rising_order_only() {
         }
     }
 }
+
+#[test]
+fn a_claim_is_settled_by_an_answer_with_later_news() {
+    let mut town = Town::of(3, ["ann", "bo"]);
+    let ann = town.id("ann");
+    let at = |revision| LeaderNews {
+        cluster_id: 1,
+        revision,
+        leader: ann,
+        term: 1,
+        elected_at: 1,
+        view: 1,
+        voters: vec![ann],
+        ephemeral: false,
+    };
+    town.tell_leader("ann", at(1)).run(secs(1));
+    town.tell_leader("ann", at(1 << 40));
+    let is_claimed = |_| {
+        town.run(ms(1) / 10);
+        town.peer("bo").leader_claims().next().is_some()
+    };
+    assert!((0..10_000).any(is_claimed));
+    town.with("bo", |peer, now| {
+        peer.confirm_leader(now, at((1 << 40) + 1))
+    });
+    assert_eq!(town.peer("bo").leader_claims().next(), None);
+}

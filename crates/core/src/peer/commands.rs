@@ -194,6 +194,13 @@ impl Peer {
         self.settle(now);
     }
 
+    /// Lets the next confirmed news of this cluster replace the news of another cluster, even if
+    /// its revision is lower.
+    #[doc(hidden)]
+    pub fn follow_cluster(&mut self, cluster_id: u128) {
+        self.leading.follow(cluster_id);
+    }
+
     /// Rejects the leader news `claim`, because no manager has confirmed it.
     pub fn deny_leader(&mut self, now: Now, claim: &LeaderNews) {
         self.leading.deny(now.mono, claim);

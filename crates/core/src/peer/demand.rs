@@ -137,7 +137,11 @@ impl Peer {
             Signed::Forget(_) => Effect::Changes(Unsigned::Forget),
             Signed::Leader(news) => match self.leading.news() {
                 Some(held) if held == news => Effect::Repeats,
-                Some(held) if self.leading.is_confirmed() && held.is_newer_than(news) => {
+                Some(held)
+                    if self.leading.is_confirmed()
+                        && held.cluster_id == news.cluster_id
+                        && held.is_newer_than(news) =>
+                {
                     Effect::None
                 }
                 _ => Effect::Changes(Unsigned::News),

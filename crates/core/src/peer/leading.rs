@@ -23,6 +23,9 @@
 //! exception: a node without any news uses the first news that it receives. The node marks this
 //! news as unconfirmed until a manager confirms it. Confirmed news replaces unconfirmed news, even
 //! if the confirmed news has a lower revision.
+//!
+//! The revisions of two clusters do not tell which of them is right. So news of another cluster is
+//! a claim whatever its revision, and the application decides which cluster the node follows.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -181,7 +184,12 @@ impl Leading {
         if backs {
             self.confirmed = true;
         }
-        self.claims.retain(|claim| claim != news);
+        // A manager answers with its newest news, so the answer need not equal the claim.
+        let is_settled = |claim: &LeaderNews| {
+            let is_older = claim.cluster_id == news.cluster_id && !claim.is_newer_than(news);
+            is_older || claim.follows(news, self.me)
+        };
+        self.claims.retain(|claim| !is_settled(claim));
         if backs || !(newer || !self.confirmed || self.forgets(news)) {
             return false;
         }
@@ -190,9 +198,14 @@ impl Leading {
         true
     }
 
-    /// Whether this news is a claim that waits for confirmation by a manager.
+    /// Lets any confirmed news of this cluster replace the news of another one.
+    pub(super) fn follow(&mut self, cluster_id: u128) {
+        self.confirmed &= self.news().is_some_and(|it| it.cluster_id == cluster_id);
+    }
+
+    /// Whether this news has arrived as a claim, so that this node has not forwarded it.
     pub(super) fn is_claim(&self, news: &LeaderNews) -> bool {
-        self.claims.contains(news)
+        self.claims.contains(news) || self.denied().any(|denied| denied == news)
     }
 
     /// Handles news from any node. Returns `true` if this node now uses the news. If a
@@ -262,6 +275,7 @@ impl Leading {
         let newer = news.is_newer_than(held);
         let known = news == held || (!newer && held.follows(news, me));
         match self.confirmed {
+            true if news.cluster_id != held.cluster_id => Verdict::Doubted,
             true if !newer => Verdict::Old,
             true if news.follows(held, me) => Verdict::Believed { confirmed: true },
             true => Verdict::Doubted,

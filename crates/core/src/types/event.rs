@@ -134,8 +134,9 @@ pub enum Event {
     /// This node has accepted new leader news. The news names the leader and the voters on which
     /// the managers have agreed.
     ///
-    /// Each such event has a higher revision than the previous event, with one exception: news that
-    /// a manager has confirmed replaces unconfirmed news, even if the unconfirmed news is newer.
+    /// Each such event has a higher revision than the previous event, with two exceptions: news that
+    /// a manager has confirmed replaces unconfirmed news, even if the unconfirmed news is newer. And
+    /// a node can go over to another cluster, which counts its own revisions.
     LeaderNews(LeaderNews),
     /// A node has sent this leader news, and a manager has to confirm it. Send an RPC to
     /// a manager. Then call [`Peer::confirm_leader`](crate::Peer::confirm_leader) or

@@ -13,6 +13,8 @@
 //! where their logs end. Only the manager with the longest log creates the new cluster. The answers
 //! can change over time, so two managers might each conclude that they have the longest log. Then a
 //! kernel lock allows only one of them to create a cluster (see [`JoinAction::ContinueAlone`]).
+//! The member list of a starved manager can lack a live voter. So the kernel also refuses the lock
+//! while a manager runs the group whose log was not compared.
 //!
 //! ```text
 //!   Voters ann, bo, cy. Bo and cy are killed. Ann continues alone.
@@ -45,7 +47,7 @@ impl Join {
         // Another manager might already have created a new cluster to replace `own`. If that new
         // cluster is alive, do not create another one.
         if let Some(other) = self.other_cluster(own, observed) {
-            let met = self.handle_other_cluster(own, other, group, observed);
+            let met = self.handle_other_cluster(own, &other, group, observed);
             return Some([met, vec![JoinAction::WakeIn(CHECK_AGAIN)]].concat());
         }
         // The member list of a manager that has just started may lack one with a longer log.
@@ -55,6 +57,7 @@ impl Join {
         let left = self.managers_left(observed);
         let next = if self.copies.are_shorter(group.log, self.setup.me, &left) {
             self.copies.clear();
+            self.compared = [left, vec![self.setup.me]].concat();
             JoinAction::ContinueAlone
         } else {
             JoinAction::Ask(left)

@@ -214,6 +214,10 @@ pub struct Join {
     /// The log positions that the remaining managers have reported after the cluster lost
     /// its majority.
     copies: Copies,
+    /// The managers whose logs were compared before the latest [`JoinAction::ContinueAlone`].
+    pub(crate) compared: Vec<NodeId>,
+    /// The news of another cluster that runs. A manager does not adopt such news.
+    pub(crate) rival: Option<LeaderNews>,
     pub(crate) bugs: Bugs,
 }
 
@@ -238,6 +242,8 @@ impl Join {
             crowd_reported: false,
             voterless_since: None,
             copies: Copies::default(),
+            compared: Vec::new(),
+            rival: None,
             bugs: Bugs::default(),
         }
     }
@@ -287,7 +293,7 @@ impl Join {
         news.voters.iter().copied().all(gone)
     }
 
-    fn is_gone(&self, id: NodeId, ephemeral: bool, observed: &Observed) -> bool {
+    pub(crate) fn is_gone(&self, id: NodeId, ephemeral: bool, observed: &Observed) -> bool {
         let removed = observed.forgotten.contains(&id) || self.superseded.contains(&id);
         let failed = observed.manager(id).map(|member| member.state) == Some(MemberState::Failed);
         removed || (ephemeral && (self.has_ended(id, observed) || (failed && self.setup.loopback)))
@@ -609,11 +615,12 @@ impl Join {
         vec![JoinAction::WakeIn(CHECK_AGAIN), next]
     }
 
-    /// The newest leader news. `None` if this news is about the cluster `own`, or about a dead
-    /// cluster.
-    fn other_cluster<'a>(&self, own: ClusterId, observed: &'a Observed) -> Option<&'a LeaderNews> {
-        let news = observed.news.as_ref();
-        news.filter(|news| news.cluster_id != own.0 && !self.is_over(news, observed))
+    /// The news of a cluster that is neither `own` nor dead.
+    fn other_cluster(&self, own: ClusterId, observed: &Observed) -> Option<LeaderNews> {
+        let mut known = self.rival.iter().chain(&observed.news);
+        known
+            .find(|news| news.cluster_id != own.0 && !self.is_over(news, observed))
+            .cloned()
     }
 
     /// Handles news of another cluster while this manager already belongs to a cluster.
@@ -659,7 +666,7 @@ impl Join {
         }
         match self.other_cluster(own, observed) {
             Some(other) if self.voterless_since.is_some() => {
-                self.handle_other_cluster(own, other, group, observed)
+                self.handle_other_cluster(own, &other, group, observed)
             }
             _ if !self.setup.loopback || !self.setup.ephemeral => Vec::new(),
             _ if self.has_no_voters_left(own, group, observed) => {

@@ -7,8 +7,8 @@ use dui_core::{Incarnation, MessageCounter, RunId};
 use super::*;
 use crate::bootstrap::Record;
 
-pub(super) const ANN: NodeId = NodeId(1);
-pub(super) const BO: NodeId = NodeId(2);
+pub(crate) const ANN: NodeId = NodeId(1);
+pub(crate) const BO: NodeId = NodeId(2);
 pub(super) const CY: NodeId = NodeId(3);
 
 pub(crate) fn member(id: NodeId, state: MemberState) -> Member {
@@ -47,7 +47,7 @@ pub(crate) fn raft_status(voters: &BTreeSet<NodeId>) -> RaftStatus {
     }
 }
 
-pub(super) fn news(cluster: u128, voters: &[NodeId], ephemeral: bool) -> LeaderNews {
+pub(crate) fn news(cluster: u128, voters: &[NodeId], ephemeral: bool) -> LeaderNews {
     LeaderNews {
         cluster_id: cluster,
         revision: 9,

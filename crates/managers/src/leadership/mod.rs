@@ -12,6 +12,7 @@
 //! the round has finished. If a round fails, the next check decides again.
 
 mod heir;
+mod rewind;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,6 +27,8 @@ use crate::state::{Command, Gone, State, VIEW_CHANGES_MAX, ViewMember};
 use crate::status::RaftStatus;
 use crate::voters::{Candidate, Rules, Situation, Step};
 use heir::Heirs;
+use rewind::Rewind;
+pub(crate) use rewind::Rewound;
 
 /// How long the member list must stay unchanged before the leader creates a new view.
 const QUIET: Duration = Duration::from_millis(300);
@@ -127,6 +130,7 @@ pub struct Leadership {
     /// it.
     prepared: bool,
     heirs: Heirs,
+    pub(crate) rewind: Rewind,
 }
 
 impl Leadership {
@@ -197,6 +201,7 @@ impl Leadership {
             Round::Claim => {
                 self.claiming = false;
                 self.claimed &= worked;
+                self.rewind.handle_written(worked);
             }
             Round::Step => self.stepping = false,
             Round::View => self.viewing = false,
@@ -221,6 +226,7 @@ impl Leadership {
         match facts.state.decision() {
             None => actions.push(self.decide(facts, bootstrap, observed)),
             Some(Decision::Abandoned) => {}
+            Some(Decision::Created) if self.rewinds(facts, join, &mut actions) => {}
             Some(Decision::Created) if !self.claims(facts, join, observed, &mut actions) => {
                 actions.push(LeaderAction::Publish);
                 actions.extend(self.keep_view(facts, observed));
@@ -257,6 +263,24 @@ impl Leadership {
         LeaderAction::Write(Round::Claim, Command::Decide { decision, base })
     }
 
+    /// Adds the next write that judges or mends a [`Rewind`]. Returns `true` until that is done.
+    fn rewinds(
+        &mut self,
+        facts: &LeaderFacts<'_>,
+        join: &Join,
+        actions: &mut Vec<LeaderAction>,
+    ) -> bool {
+        if !self.claiming
+            && let Some(command) = self
+                .rewind
+                .next_record(facts.state, facts.wall_ms, join.bugs)
+        {
+            self.claiming = true;
+            actions.push(LeaderAction::Write(Round::Claim, command));
+        }
+        self.rewind.is_open(facts.state)
+    }
+
     /// Adds the action that writes an `Elected` record, if this leader needs a new record. Adds
     /// nothing while such a write is in progress. Returns `true` if the record is still needed.
     fn claims(
@@ -272,6 +296,7 @@ impl Leadership {
         // A dead cluster may have reached a higher revision than this cluster. Then this
         // leader needs a new fencing token above that revision.
         let above = join.revision_of_the_dead(facts.cluster, observed);
+        let above = above.max(self.rewind.above);
         let revision = facts.state.revision();
         // All nodes use the leader news with the highest revision. If news from another node is
         // newer than this leader's own news, this leader writes a new `Elected` record with an even

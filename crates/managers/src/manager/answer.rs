@@ -52,6 +52,7 @@ impl Manager {
                 "other_cluster",
                 format!("this manager has no part in cluster {cluster}"),
             ),
+            Request::News(_) if self.yields() => Response::News(None),
             Request::News(cluster) => Response::News(self.confirmed_news(cluster)),
         };
         self.push(Output::Reply(ticket, Reply::Response(answer)));

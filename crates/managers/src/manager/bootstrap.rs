@@ -90,11 +90,13 @@ impl Manager {
                 JoinAction::Propose(voters) => self.propose(voters),
                 JoinAction::Abort => self.bootstrap.abort(),
                 JoinAction::BootstrapIfFirst => self.push(Output::TakeLock(Lock::Bootstrap)),
-                JoinAction::Join(cluster) => self.join(cluster),
+                JoinAction::Join(cluster) if self.may_join(cluster) => self.join(cluster),
+                JoinAction::Join(_) => {}
                 JoinAction::StartOver => self.start_over(),
                 JoinAction::ContinueAlone => self.continue_alone(),
                 JoinAction::AskOrigins(other) => self.ask_origins(other),
-                JoinAction::Strangers { own, other } => self.report_strangers(own, other),
+                // The report waits until the other cluster has proven to last.
+                JoinAction::Strangers { .. } => {}
                 JoinAction::Crowd => tracing::warn!(
                     target: "dui", event = "many_managers", expect = self.setup.expect,
                     remedy = "at least twice as many managers are here as expected: those with \
@@ -149,18 +151,16 @@ impl Manager {
         self.note_news();
     }
 
-    fn report_strangers(&mut self, own: ClusterId, other: ClusterId) {
+    pub(super) fn report_strangers(&mut self, own: ClusterId, other: ClusterId) {
         let why = format!(
             "this manager belongs to cluster {own}, others to {other}: if the other one is right, \
              run \"dui recover --reset\" here and start this node again. The data of two clusters \
              cannot be merged"
         );
-        if self.reported.why != why {
-            tracing::error!(
-                target: "dui", event = "other_cluster", own = %own, other = %other, reason = %why,
-            );
-            self.reported.why = why;
-        }
+        tracing::error!(
+            target: "dui", event = "other_cluster", own = %own, other = %other, reason = %why,
+        );
+        self.reported.why = why;
     }
 
     /// Leaves this manager's cluster and clears the bootstrap record. Called when the cluster is

@@ -22,37 +22,46 @@ impl Manager {
         if self.confirming.asking || self.facts.waiting.is_empty() {
             return;
         }
-        let (me, now) = (self.setup.me, self.now.mono);
-        let here: Vec<NodeId> = self.facts.observed.managers().collect();
-        let held = self.facts.observed.news.clone();
-        let certain = held.as_ref().filter(|_| !self.facts.observed.unconfirmed);
         for claim in std::mem::take(&mut self.facts.waiting) {
-            let is_held = held.as_ref() == Some(&claim);
+            if !self.hear_claim(&claim) {
+                self.push(Output::DenyLeader(claim));
+                continue;
+            }
+            let is_held = self.facts.observed.news.as_ref() == Some(&claim);
             if is_held {
-                let wait = self.confirming.ask_about_held(now);
+                let is_usable = self.trusts(&self.facts);
+                let wait = self.confirming.ask_about_held(self.now.mono, is_usable);
                 if !wait.is_zero() {
                     self.wake_in(wait);
                     continue;
                 }
             }
-            let own = self.own_log(ClusterId(claim.cluster_id));
-            if let Some(own) = own.filter(|own| claims::confirms(own, &claim, me)) {
-                self.handle_answer(claim, Some(own));
-                continue;
+            self.confirm(claim, is_held);
+            if self.confirming.asking {
+                return;
             }
-            let mut asked = claims::witnesses(&claim, certain, &here, me);
-            if is_held {
-                // Many nodes may start at once. To spread the load, they ask the
-                // voters in different orders.
-                asked = turned(asked, me);
-            }
-            if asked.is_empty() {
-                self.handle_answer(claim, None);
-                continue;
-            }
-            self.confirming.asking = true;
-            return self.push(Output::AskWitnesses(claim, asked));
         }
+    }
+
+    /// Looks for `claim` in this manager's log, or else asks other managers about it.
+    pub(super) fn confirm(&mut self, claim: LeaderNews, is_held: bool) {
+        let (me, observed) = (self.setup.me, &self.facts.observed);
+        let own = self.own_log(ClusterId(claim.cluster_id));
+        if let Some(own) = own.filter(|own| claims::confirms(own, &claim, me)) {
+            return self.handle_answer(claim, Some(own));
+        }
+        let here: Vec<NodeId> = observed.managers().collect();
+        let mut asked = claims::witnesses(&claim, observed.confirmed(), &here, me);
+        if is_held {
+            // Many nodes may start at once. To spread the load, they ask the
+            // voters in different orders.
+            asked = turned(asked, me);
+        }
+        if asked.is_empty() {
+            return self.handle_answer(claim, None);
+        }
+        self.confirming.asking = true;
+        self.push(Output::AskWitnesses(claim, asked));
     }
 
     /// Handles the result of asking other managers to confirm `claim` (unconfirmed leader news).
@@ -80,6 +89,7 @@ impl Manager {
         let confirmed = self.facts.observed.confirmed();
         self.join.note(&self.bootstrap, confirmed);
         self.set_campaigning();
+        self.doubt();
     }
 
     // --- helpers ---
@@ -92,11 +102,15 @@ impl Manager {
 
     fn handle_answer(&mut self, claim: LeaderNews, confirmed: Option<LeaderNews>) {
         match confirmed {
+            // This node may have found its cluster while it waited for the answer.
+            Some(news) if !self.hear_claim(&news) => self.push(Output::DenyLeader(claim)),
             Some(news) => self.push(Output::ConfirmLeader(news)),
             // No manager confirms this leader news. Its revision is still needed: the news may be
             // about a dead cluster, and a new cluster must use higher fencing tokens.
             None => {
-                self.confirming.report(self.now.mono, &claim);
+                if !self.rivals.known.contains_key(&ClusterId(claim.cluster_id)) {
+                    self.confirming.report(self.now.mono, &claim);
+                }
                 self.push(Output::DenyLeader(claim));
             }
         }

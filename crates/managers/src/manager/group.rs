@@ -222,7 +222,12 @@ impl Manager {
             return;
         };
         let (now, me, observed) = (self.now.mono, self.setup.me, &self.facts.observed);
-        if let Some(leader) = self.group.campaign(now, me, &group.raft, observed) {
+        // The log of a former voter can end before its removal. An election would only raise its
+        // term above that of the news, and it would then know no leader.
+        let may = !self.is_dismissed(&self.facts);
+        if let Some(leader) = self.group.campaign(now, me, &group.raft, observed)
+            && may
+        {
             self.push(Output::Campaign(leader));
         }
     }
@@ -237,7 +242,7 @@ impl Manager {
         let (raft, elections) = (&group.raft, group.elections);
         let votes = raft.voters.len() > 1 && raft.voters.contains(&self.setup.me);
         let mut lead = Lead::Other;
-        if votes && !raft.leads && !self.leaving.departing {
+        if votes && !raft.leads && !self.leaving.departing && !self.is_dismissed(&self.facts) {
             let members = self.facts.observed.members.iter();
             let here = members.filter(|member| is_manager_here(member));
             let led = here.clone().any(|member| Some(member.id) == raft.leader);

@@ -7,6 +7,9 @@ use crate::leadership::{LeaderAction, LeaderFacts, Leadership, Round};
 impl Manager {
     /// Does all work of a leader that is due.
     pub(super) fn lead(&mut self) {
+        if self.leadership.is_none() || !self.look_back() {
+            return;
+        }
         let disputed = self.disputed();
         let (Some(group), Some(leadership)) = (&self.facts.group, &mut self.leadership) else {
             return;
@@ -31,8 +34,13 @@ impl Manager {
         let observed = &self.facts.observed;
         let actions = leadership.next_actions(&facts, &self.bootstrap, &self.join, observed);
         let (term, others) = (leadership.term(), group.raft.voters.len() > 1);
+        let rewound = leadership.rewind.found.take();
+        self.group.holds_back = leadership.rewind.is_open(&group.state);
         if leadership.is_prepared() && std::mem::take(&mut self.leaving.prepares) {
             self.push(Output::Prepared);
+        }
+        if let Some(rewound) = rewound {
+            self.report_rewind(rewound);
         }
         for action in actions {
             match action {

@@ -9,15 +9,19 @@
 //! carries out the [`Output`]s in their order. Real nodes and the simulation in the tests both use
 //! this type.
 
+mod allegiance;
 mod answer;
 mod bootstrap;
 mod confirm;
+mod followed;
 mod group;
 mod io;
 mod lead;
 mod leave;
 mod parts;
 mod recover;
+mod rewind;
+mod route;
 mod serving;
 #[cfg(test)]
 mod tests;
@@ -26,7 +30,9 @@ mod views;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use dui_core::{ClusterName, Event, ForgetReason, Member, MemberState, NodeId, Now, Role};
+use dui_core::{
+    ClusterName, Event, ForgetReason, LeaderNews, Member, MemberState, NodeId, Now, Role,
+};
 
 use crate::bootstrap::{Bootstrap, Record};
 use crate::bugs::Bug;
@@ -38,7 +44,9 @@ pub use io::{
     Done, Facts, GroupFacts, Input, Lock, NewCluster, NotDone, Order, Output, Reply, Ticket,
     Written,
 };
-use parts::{Asked, Confirming, GroupPart, Leaving, Recovery, Reported};
+use parts::{Asked, Confirming, GroupPart, Leaving, Recovery, Reported, Rivals};
+#[doc(hidden)]
+pub use {followed::Followed, route::Route};
 
 /// The properties of a node that stay the same while its process runs.
 #[derive(Clone, Debug)]
@@ -91,6 +99,9 @@ pub struct Manager {
     reported: Reported,
     asked: Asked,
     confirming: Confirming,
+    /// The latest confirmed news that this node has used, perhaps before its restart.
+    followed: Option<LeaderNews>,
+    rivals: Rivals,
     leaving: Leaving,
     recovery: Recovery,
     /// How many proposals this manager has made. The id of each new proposal is derived from this
@@ -122,6 +133,8 @@ impl Manager {
             reported: Reported::default(),
             asked: Asked::default(),
             confirming: Confirming::default(),
+            followed: None,
+            rivals: Rivals::default(),
             leaving: Leaving::default(),
             recovery: Recovery::default(),
             proposals: 0,
@@ -183,14 +196,23 @@ impl Manager {
         self.group.campaigns == Some(true)
     }
 
+    /// The managers whose logs this one has compared with its own, for [`Lock::Successor`].
+    #[doc(hidden)]
+    pub fn compared(&self) -> &[NodeId] {
+        &self.join.compared
+    }
+
     /// Returns the ids of the managers that are relevant to this manager. An operator might have
     /// removed some of these managers with `dui forget`. The caller must put the ids of the removed
     /// managers into [`Observed::forgotten`](join::Observed::forgotten). The caller must do the
     /// same for the voters in the current leader news. The result does not include these voters.
     pub fn concerned(&self) -> Vec<NodeId> {
+        let rivals = self.rivals.known.values().map(|rival| &rival.news);
+        let clusters = rivals.chain(&self.followed);
         self.join
             .awaited()
             .chain(self.group.voters())
+            .chain(clusters.flat_map(|news| &news.voters))
             .copied()
             .collect()
     }
@@ -203,6 +225,8 @@ impl Manager {
         self.now = now;
         self.facts = facts;
         self.facts.observed.now = now.mono;
+        self.note_followed();
+        self.note_led();
         match input {
             Input::Begin => self.begin(),
             Input::Time => self.do_due_work(),
@@ -210,7 +234,11 @@ impl Manager {
             Input::Agreed => self.follow_agreed(),
             Input::Missing { why, remedy } => self.handle_missing(&why, remedy),
             Input::News(news) => self.handle_news(news),
-            Input::Claimed => self.confirm_claims(),
+            Input::Claimed => {
+                self.confirm_claims();
+                self.lead();
+                self.wake_in(Duration::ZERO);
+            }
             Input::Missed => self.catch_up(),
             Input::Request {
                 from,
@@ -291,6 +319,10 @@ impl Manager {
         };
         if concerns_managers {
             self.asked.polling.note_change(now.mono);
+            if !self.rivals.known.is_empty() {
+                self.rivals.hurry();
+                self.wake_in(Duration::ZERO);
+            }
             // The news of a leader can arrive before the leader is in the member list. Join at
             // once, because a leader that is leaving waits for less than one routine check.
             let seeks = self.setup.manager && self.stage() == Stage::Idle;
@@ -311,10 +343,19 @@ impl Manager {
     fn do_due_work(&mut self) {
         self.wake_at = None;
         self.note_news();
+        // First news that had to be confirmed brings no second event.
+        if self.reported.logged.is_none()
+            && let Some(news) = self.facts.observed.news.clone()
+        {
+            self.log_leader(&news);
+        }
+        self.forget_rewind();
         self.campaign();
         if self.restart_if_timeout_changed() {
             return;
         }
+        self.confirm_claims();
+        self.watch_rivals();
         let undecided = self.bootstrap.record().member.is_none();
         // After the bootstrap, a leader normally skips the checks of `Join`. On loopback, the
         // leader still runs these checks: if the other voters exit, it might have to recover the
@@ -329,7 +370,6 @@ impl Manager {
         }
         self.lead();
         self.ask_views();
-        self.confirm_claims();
     }
 
     /// Checks the members and the leader news again. Called when some events about members were

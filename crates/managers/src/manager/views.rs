@@ -44,20 +44,7 @@ impl Manager {
 
     /// Handles news of a leader.
     pub(super) fn handle_news(&mut self, news: LeaderNews) {
-        let same = |last: &LeaderNews| {
-            (last.cluster_id, last.leader, last.elected_at)
-                == (news.cluster_id, news.leader, news.elected_at)
-        };
-        if !self.reported.logged.as_ref().is_some_and(same) {
-            let member = self.facts.observed.member(news.leader);
-            tracing::info!(
-                target: "dui", event = "leader_changed",
-                member = member.map_or_else(String::new, |member| member.name.to_string()),
-                id = %news.leader, term = news.term, revision = news.elected_at,
-                cluster_id = %ClusterId(news.cluster_id),
-            );
-        }
-        self.reported.logged = Some(news.clone());
+        self.log_leader(&news);
         self.asked.polling.note_change(self.now.mono);
         if !self.leaving.departing {
             let group = self.facts.own_group(self.group.written);
@@ -72,6 +59,27 @@ impl Manager {
         self.ask_views();
     }
 
+    /// Logs the leader in `news`, unless it is logged already, or this node does not follow it.
+    pub(super) fn log_leader(&mut self, news: &LeaderNews) {
+        if !self.trusts(&self.facts) {
+            return;
+        }
+        let same = |last: &LeaderNews| {
+            (last.cluster_id, last.leader, last.elected_at)
+                == (news.cluster_id, news.leader, news.elected_at)
+        };
+        if !self.reported.logged.as_ref().is_some_and(same) {
+            let member = self.facts.observed.member(news.leader);
+            tracing::info!(
+                target: "dui", event = "leader_changed",
+                member = member.map_or_else(String::new, |member| member.name.to_string()),
+                id = %news.leader, term = news.term, revision = news.elected_at,
+                cluster_id = %ClusterId(news.cluster_id),
+            );
+        }
+        self.reported.logged = Some(news.clone());
+    }
+
     /// Asks a voter for the views that this node does not have yet.
     pub(super) fn ask_views(&mut self) {
         let Some(news) = &self.facts.observed.news else {
@@ -79,9 +87,8 @@ impl Manager {
         };
         let (cluster, me) = (ClusterId(news.cluster_id), self.setup.me);
         // The leader news can be about another cluster if two separate clusters have come into
-        // contact. A manager uses only the views of its own cluster.
-        let own = self.bootstrap.record().member;
-        if own.is_some_and(|own| own != cluster) {
+        // contact. A node uses only the views of its own cluster.
+        if !self.trusts(&self.facts) {
             return;
         }
         let after = self.seen_until(cluster);

@@ -9,23 +9,27 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use dui_core::Event;
+use dui_managers::ids::ClusterId;
 use dui_managers::join::Observed;
+use dui_managers::manager::Route;
 
 use super::replica::Replica;
 use super::seen::Seen;
 use crate::event_loop::core_handle::CoreHandle;
 use crate::history::{History, NodeEvent};
 
-/// Tells the replica about each new leader, until this future is dropped.
+/// Tells the replica about each new leader of `cluster`, until this future is dropped.
 pub(crate) async fn follow_news(
     replica: &Replica,
+    cluster: ClusterId,
     core: &CoreHandle,
     history: &Arc<History>,
 ) -> Infallible {
     let mut events = history.subscribe_to(is_wanted);
     loop {
-        let observed = core.ask(|peer, _| {
+        let observed = core.ask(move |peer, _| {
             let news = peer.leader_news().cloned();
+            let news = news.filter(|news| news.cluster_id == cluster.0);
             let leader = news.as_ref().and_then(|news| peer.member(news.leader));
             let members = leader.into_iter().collect();
             Observed {
@@ -36,7 +40,8 @@ pub(crate) async fn follow_news(
         });
         // If the node has stopped, it knows no leader.
         let observed = observed.await.unwrap_or_default();
-        replica.see(Seen::in_group(None, &observed), |_| None);
+        let route = observed.news.as_ref().map(Route::of);
+        replica.see(Seen::of(route, &observed), |_| None);
         events.next_event().await;
     }
 }

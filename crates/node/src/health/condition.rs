@@ -186,6 +186,14 @@ kinds! {
         "replace the certificate and its key before you restart the node";
     VersionHeldBack = "version_held_back",
         "upgrade and start these managers, or run \"dui forget\" for them";
+    TwoClusters = "two_clusters",
+        "keep one: stop the managers of the other cluster, and run \"dui forget\" for each. To \
+         reuse such a manager, run \"dui recover --reset\" on it first";
+    LogWentBack = "log_went_back",
+        "if newer volumes or a newer backup exist, go back to them. If not, check what your \
+         programs have lost. The condition ends after an hour, or with a restart of this manager";
+    FewVoters = "few_voters",
+        "start more managers, or run \"dui managers promote\" for a demoted one";
 }
 
 impl Kind {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::condition::StoreUse;
+use crate::managers::Copies;
 
 /// What a node observes at one moment.
 #[derive(Clone, Debug, Default)]
@@ -40,6 +41,9 @@ pub(super) enum Seat {
 pub(super) struct Cluster {
     /// The value of `--expect`, on a manager.
     pub(super) expect: Option<u32>,
+    /// The value of `--voters-max`, on a manager.
+    pub(super) voters_max: usize,
+    pub(super) copies: Copies,
     /// The reason, if this node knows no leader.
     pub(super) leaderless: Option<String>,
     /// The number of voters. 0 if this node knows of no cluster.

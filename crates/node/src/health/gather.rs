@@ -28,6 +28,7 @@ impl Handle {
         let judged = self.core.ask(move |peer, now| {
             let mut facts = of_peer(peer, now, &node.kit.options, &voters);
             facts.cluster.leaderless = leader.why;
+            facts.cluster.copies = node.managers.copies();
             node.add_notes(&mut facts);
             if node.kit.options.role == Role::Manager {
                 node.add_manager(&mut facts, peer, &voters);
@@ -69,6 +70,7 @@ impl Handle {
         let votes = voters.contains(&me) || voters.is_empty() && self.monitor.had_log;
         facts.seat = if votes { Seat::Voter } else { Seat::StandBy };
         facts.cluster.expect = self.kit.options.expect;
+        facts.cluster.voters_max = self.kit.options.voters_max;
         if let Some(group) = self.managers.group() {
             self.add_group(facts, peer, &group);
         }

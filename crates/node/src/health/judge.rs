@@ -12,6 +12,7 @@ use dui_disk::SPARE_BYTES;
 use super::condition::Severity::{Critical, Info, Warning};
 use super::condition::{Condition, Kind, Severity, StoreUse};
 use super::facts::{Facts, Log, Past, Replica, Seat, Shared};
+use crate::managers::Copies;
 
 /// For how long a node that was ready stays ready during an election.
 pub(super) const GRACE: Duration = Duration::from_secs(3);
@@ -30,9 +31,13 @@ pub(super) fn judge(facts: &Facts, past: &Past) -> Vec<Condition> {
     // Causes come before their effects, and the sort is stable.
     let mut found = Vec::new();
     found.extend(disk(facts));
+    let Copies { rivalry, rewind } = &facts.cluster.copies;
+    found.extend(rivalry.iter().map(|it| Kind::TwoClusters.of(Critical, it)));
+    found.extend(rewind.iter().map(|it| Kind::LogWentBack.of(Critical, it)));
     found.extend(log(facts, past));
     found.extend(leader(facts, past));
     found.extend(seat(facts, past));
+    found.extend(few_voters(facts, past));
     found.extend(life(facts, past));
     if let Some(own) = &facts.replica {
         found.extend(space(own));
@@ -190,6 +195,25 @@ fn seat(facts: &Facts, past: &Past) -> Option<Condition> {
         _ => return None,
     };
     Some(Kind::Joining.of(of_start(past), cause).unready())
+}
+
+/// A manager that has just started may be the one that is missing.
+fn few_voters(facts: &Facts, past: &Past) -> Option<Condition> {
+    let cluster = &facts.cluster;
+    let (voters, expect) = (cluster.voters, cluster.expect? as usize);
+    // The leader keeps the number of voters odd.
+    let wanted = expect.min(cluster.voters_max);
+    let is_short = voters > 0 && voters.div_ceil(2) < wanted.div_ceil(2);
+    let is_known = past.uptime >= GRACE && !facts.leaving;
+    let survived = match voters.saturating_sub(1) / 2 {
+        0 => "no failure".into(),
+        1 => "one failure".into(),
+        count => format!("{count} failures"),
+    };
+    let cause = format!(
+        "only {voters} of the {expect} expected managers can vote, so the cluster survives {survived}"
+    );
+    (is_short && is_known).then(|| Kind::FewVoters.of(Warning, cause))
 }
 
 fn space(own: &Replica) -> Option<Condition> {

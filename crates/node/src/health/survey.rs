@@ -33,7 +33,9 @@ const CHECK_AGAIN: Duration = Duration::from_secs(2);
 /// How many managers a node asks if it does not know the voters.
 const MANAGERS_MAX: usize = 7;
 /// Conditions that many nodes report alike. One report is enough.
-const COMMON: [Kind; 6] = [
+const COMMON: [Kind; 8] = [
+    Kind::TwoClusters,
+    Kind::FewVoters,
     Kind::NoLeader,
     Kind::NoQuorum,
     Kind::VoterDown,

@@ -194,6 +194,15 @@ fn what_all_nodes_can_have_at_once_leaves_them_ready() {
         assert_eq!(ann.after(9), format!("ready {name}"));
     };
     check("leader_without_api", |it| it.facts.cluster.lacks_api = true);
+    check("two_clusters", |it| {
+        it.facts.cluster.copies.rivalry = Some("two".into())
+    });
+    check("log_went_back", |it| {
+        it.facts.cluster.copies.rewind = Some("back".into())
+    });
+    check("few_voters", |it| {
+        (it.facts.cluster.expect, it.facts.cluster.voters_max) = (Some(5), 5)
+    });
     check("nospace", |it| it.replica().alarm = true);
     check("store_nearly_full", |it| it.replica().store.bytes = 81);
     check("snapshot_failing", |it| {
@@ -222,6 +231,21 @@ fn what_all_nodes_can_have_at_once_leaves_them_ready() {
     check("certificate_expired", |it| {
         it.facts.certificate_left = Some(Duration::ZERO)
     });
+}
+
+#[test]
+fn voters_are_few_only_if_the_leader_would_take_more() {
+    for (expect, voters_max, voters, said) in [
+        (3, 5, 1, "ready few_voters"),
+        (4, 5, 3, "ready"),
+        (7, 5, 5, "ready"),
+        (7, 7, 5, "ready few_voters"),
+    ] {
+        let mut ann = Patient::ready_voter();
+        let cluster = &mut ann.facts.cluster;
+        (cluster.expect, cluster.voters_max, cluster.voters) = (Some(expect), voters_max, voters);
+        assert_eq!(ann.after(1), said, "{voters} of {expect}");
+    }
 }
 
 #[test]

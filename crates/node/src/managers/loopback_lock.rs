@@ -3,8 +3,7 @@
 //!
 //! Only managers without `--expect` use this lock. The lock is the name of an abstract Unix socket.
 //! Only one process at a time can bind such a name, and the kernel frees the name when that process
-//! ends. Like loopback addresses, the names are local to a network namespace. There are three kinds
-//! of names:
+//! ends. Like loopback addresses, the names are local to a network namespace. These are the names:
 //!
 //! - The manager that binds `\0dui/CLUSTER/founder` creates the cluster alone. The other managers
 //!   cannot bind the name, so they join that cluster.
@@ -12,15 +11,21 @@
 //!   creates a cluster only if all of these names are free.
 //! - If a cluster has lost its majority permanently, the manager that binds `heir/ID` creates a new
 //!   cluster from the old cluster's data.
+//! - Each manager that runs the group of a cluster binds `\0dui/ID/NODE`, and one `\0dui/ID/N`.
+//!   Names cannot be listed. But if more numbers are bound than names of the nodes that an heir
+//!   knows, then it has missed a manager, and must not go on.
 
+use std::fmt::Display;
 use std::io;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
-use dui_core::ClusterName;
+use dui_core::{ClusterName, NodeId};
 use dui_managers::ids::ClusterId;
 
 const MEMBER_NAMES: usize = 16;
+/// How many managers of one machine can show that they run the group of a cluster.
+const LOG_NAMES: usize = 256;
 
 /// The abstract Unix socket names that this manager has bound. Each name works as a lock.
 #[derive(Debug)]
@@ -29,6 +34,7 @@ pub(crate) struct LoopbackLock {
     first: Option<UnixDatagram>,
     member: Option<UnixDatagram>,
     successor: Option<(ClusterId, UnixDatagram)>,
+    log: Option<(ClusterId, [UnixDatagram; 2])>,
 }
 
 impl LoopbackLock {
@@ -38,15 +44,27 @@ impl LoopbackLock {
             first: None,
             member: None,
             successor: None,
+            log: None,
         }
     }
 
     /// Whether this manager is allowed to create a replacement for `cluster`, which has lost its
-    /// majority. Only one manager gets this permission.
+    /// majority. Only one manager gets this permission, and only if it has `compared` the logs of
+    /// all managers that run the group.
     ///
     /// # Errors
     /// The same as for [`Self::may_bootstrap`].
-    pub(crate) fn may_continue(&mut self, cluster: ClusterId) -> io::Result<bool> {
+    pub(crate) fn may_continue(
+        &mut self,
+        cluster: ClusterId,
+        compared: &[NodeId],
+    ) -> io::Result<bool> {
+        // Managers start and end meanwhile. Of the counts before and after, the higher one is safe.
+        let before = count_bound(cluster, 0..LOG_NAMES)?;
+        let known = count_bound(cluster, compared)?;
+        if before.max(count_bound(cluster, 0..LOG_NAMES)?) > known {
+            return Ok(false);
+        }
         if self.successor.as_ref().is_none_or(|(of, _)| *of != cluster) {
             let bound = self.bind(&format!("heir/{cluster}"))?;
             self.successor = bound.map(|socket| (cluster, socket));
@@ -92,6 +110,21 @@ impl LoopbackLock {
         Ok(())
     }
 
+    /// Shows that this manager runs the group of `cluster`. A system without abstract sockets
+    /// shows nothing, and there no manager continues alone.
+    pub(crate) fn show_log(&mut self, cluster: ClusterId, me: NodeId) {
+        if self.log.as_ref().is_none_or(|(of, _)| *of != cluster) {
+            let take = |name: &dyn Display| bind(&format!("dui/{cluster}/{name}")).ok()?;
+            let number = || (0..LOG_NAMES).find_map(|number| take(&number));
+            self.log = take(&me).and_then(|name| Some((cluster, [name, number()?])));
+        }
+    }
+
+    /// Takes back [`Self::show_log`].
+    pub(crate) fn hide_log(&mut self) {
+        self.log = None;
+    }
+
     /// Releases the abstract socket name `heir/ID`. Another manager can then create a replacement
     /// for the lost cluster `ID`.
     pub(crate) fn release(&mut self) {
@@ -105,14 +138,31 @@ impl LoopbackLock {
     }
 
     fn bind(&self, name: &str) -> io::Result<Option<UnixDatagram>> {
-        let name = format!("dui/{}/{name}", self.cluster);
-        let address = SocketAddr::from_abstract_name(name.as_bytes())?;
-        match UnixDatagram::bind_addr(&address) {
-            Ok(socket) => Ok(Some(socket)),
-            Err(error) if error.kind() == io::ErrorKind::AddrInUse => Ok(None),
-            Err(error) => Err(error),
+        bind(&format!("dui/{}/{name}", self.cluster))
+    }
+}
+
+fn bind(name: &str) -> io::Result<Option<UnixDatagram>> {
+    match UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(name)?) {
+        Ok(socket) => Ok(Some(socket)),
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// How many of these names of a cluster are bound. It connects, because a trial to bind would look
+/// like a manager to others that count.
+fn count_bound(cluster: ClusterId, names: impl IntoIterator<Item: Display>) -> io::Result<usize> {
+    let (socket, mut count) = (UnixDatagram::unbound()?, 0);
+    for name in names {
+        let address = SocketAddr::from_abstract_name(format!("dui/{cluster}/{name}"))?;
+        match socket.connect_addr(&address) {
+            Ok(()) => count += 1,
+            Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {}
+            Err(error) => return Err(error),
         }
     }
+    Ok(count)
 }
 
 #[cfg(test)]
@@ -149,12 +199,27 @@ mod tests {
         let mut all = locks("heir", 2);
         let (green, blue) = (ClusterId(1), ClusterId(2));
         for _ in 0..2 {
-            assert!(all[0].may_continue(green).unwrap());
-            assert!(!all[1].may_continue(green).unwrap());
+            assert!(all[0].may_continue(green, &[]).unwrap());
+            assert!(!all[1].may_continue(green, &[]).unwrap());
         }
-        assert!(all[1].may_continue(blue).unwrap());
+        assert!(all[1].may_continue(blue, &[]).unwrap());
         all[0].release();
-        assert!(all[1].may_continue(green).unwrap());
+        assert!(all[1].may_continue(green, &[]).unwrap());
+    }
+
+    #[test]
+    fn no_manager_continues_a_cluster_while_one_that_it_has_missed_runs_the_group() {
+        let mut all = locks("missed", 3);
+        let cluster = ClusterId(u128::from(std::process::id()) << 64);
+        let [ann, bo, cy] = [1, 2, 3].map(NodeId);
+        for (lock, id) in all.iter_mut().zip([ann, bo, cy]) {
+            lock.show_log(cluster, id);
+        }
+        assert!(!all[0].may_continue(cluster, &[ann, bo]).unwrap());
+        all[1].hide_log();
+        let is_allowed = all[0].may_continue(cluster, &[ann, bo]).unwrap();
+        assert!(!is_allowed, "as many as it knows, but not those");
+        assert!(all[0].may_continue(cluster, &[ann, bo, cy]).unwrap());
     }
 
     #[test]

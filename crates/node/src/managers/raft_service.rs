@@ -7,6 +7,7 @@ use bytes::Bytes;
 use dui_core::{NodeId, Unsigned};
 use dui_managers::manager::Reply;
 use dui_managers::rpc::{Request, Response};
+use dui_managers::standing;
 use dui_raft::group::Group;
 use dui_raft::rpc::Call;
 use tokio::sync::oneshot;
@@ -27,6 +28,14 @@ impl Service for RaftService {
         caller: Caller,
         request: Bytes,
     ) -> Pin<Box<dyn Future<Output = Option<Vec<u8>>> + Send>> {
+        if request[..] == standing::REQUEST {
+            let messages = self.managers.messages.clone();
+            return Box::pin(async move {
+                let (reply, standing) = oneshot::channel();
+                messages.send(Message::AskStanding(reply)).await.ok()?;
+                Some(standing.await.ok()?.encode())
+            });
+        }
         if !caller.may_manage && !is_for_workers(&request) {
             let prover = self.prover.clone();
             return Box::pin(async move {

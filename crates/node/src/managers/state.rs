@@ -10,6 +10,7 @@ use dui_core::{LeaderNews, Member, NodeId};
 use dui_managers::ids::ClusterId;
 use dui_managers::manager::{Input, Manager, Order, Reply};
 use dui_managers::rpc::{ManagerStatus, Request};
+use dui_managers::standing::Standing;
 use dui_managers::state::{View, ViewMember};
 use dui_managers::status::{RaftStatus, StoreMetrics};
 use dui_raft::group::Group;
@@ -34,6 +35,10 @@ pub(crate) enum Message {
     Group(ClusterId, oneshot::Sender<Option<Group>>),
     /// The managers that serve the API, while this node leads without serving it.
     Serving(BTreeMap<NodeId, ManagerStatus>),
+    /// Another node asks for this manager's standing.
+    AskStanding(oneshot::Sender<Standing>),
+    /// The standing of another manager; `None` if it has not answered.
+    Standing(NodeId, Option<Standing>),
 }
 
 /// A request to the manager.
@@ -104,6 +109,15 @@ pub struct GroupInfo {
     pub store: StoreMetrics,
 }
 
+/// The causes of the conditions about copies of a cluster.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Copies {
+    /// Set while this node sees two clusters.
+    pub(crate) rivalry: Option<String>,
+    /// Set if this manager has found that the log has gone back in time.
+    pub(crate) rewind: Option<String>,
+}
+
 /// The state that the manager's main task shares with the rest of the node.
 #[derive(Debug)]
 pub(crate) struct ManagersState {
@@ -114,8 +128,10 @@ pub(crate) struct ManagersState {
     pub(super) view_history: Mutex<ViewHistory>,
     pub(super) why: Mutex<String>,
     /// `true` if there is a leader according to gossip, but this manager's own Raft status
-    /// contradicts the gossip.
+    /// contradicts the gossip, or this node does not follow that cluster.
     pub(super) doubt: AtomicBool,
+    /// What the manager has found out about copies of its cluster.
+    copies: Mutex<Copies>,
     /// The state that this node keeps for the consistent entries.
     pub(crate) replica: Arc<Replica>,
 }
@@ -138,6 +154,7 @@ impl ManagersState {
             view_history: Mutex::default(),
             why: Mutex::default(),
             doubt: AtomicBool::new(false),
+            copies: Mutex::default(),
             replica: Arc::new(replica),
         };
         (Arc::new(managers), received)
@@ -158,6 +175,10 @@ impl ManagersState {
         lock(&self.log_fault).clone()
     }
 
+    pub(crate) fn copies(&self) -> Copies {
+        lock(&self.copies).clone()
+    }
+
     /// Sends a request to the manager, and returns its reply. Returns `None` if the node has
     /// stopped.
     pub(super) async fn request(&self, request: ManagerRequest) -> Option<Reply> {
@@ -174,10 +195,16 @@ impl ManagersState {
         let _ = tokio::time::timeout(limit, self.request(ManagerRequest::Depart)).await;
     }
 
-    /// Publishes the current state of `manager` to the other parts of the node.
-    pub(super) fn show(&self, manager: &Manager, seen: Seen) {
+    /// Publishes the current state of `manager` to the other parts of the node. `is_trusted` says
+    /// whether this node follows the cluster in its leader news.
+    pub(super) fn show(&self, manager: &Manager, seen: Seen, is_trusted: bool) {
         consistent::see(&self.replica, seen.with(manager), self.group());
-        self.doubt.store(manager.doubts(), Ordering::Relaxed);
+        let doubt = manager.doubts() || !is_trusted;
+        self.doubt.store(doubt, Ordering::Relaxed);
+        *lock(&self.copies) = Copies {
+            rivalry: manager.rivalry().map(Into::into),
+            rewind: manager.rewind().map(Into::into),
+        };
         let mut why = lock(&self.why);
         if *why != manager.why() {
             *why = manager.why().into();

@@ -7,7 +7,9 @@ use dui_core::LeaderNews;
 
 use crate::ids::ClusterId;
 
-/// The shortest time between two requests to confirm the node's current leader news.
+/// The time between two requests to confirm the node's current leader news. If the node cannot use
+/// the news until then, the time begins at `AGAIN_SOON`, and doubles.
+const AGAIN_SOON: Duration = Duration::from_millis(50);
 const AGAIN: Duration = Duration::from_secs(5);
 /// The shortest time between two warnings about unconfirmed news.
 const REPORT_AGAIN: Duration = Duration::from_secs(60);
@@ -19,17 +21,20 @@ pub(crate) struct Confirming {
     pub(crate) asking: bool,
     /// The time of the last request to confirm the node's current leader news.
     held_asked: Option<Duration>,
+    held_pause: Duration,
     reported: Option<Duration>,
 }
 
 impl Confirming {
     /// Returns how long this node must wait before the next request to confirm its current leader
     /// news. If the result is zero, the caller must ask now.
-    pub(crate) fn ask_about_held(&mut self, now: Duration) -> Duration {
-        let due = self.held_asked.map_or(now, |at| at + AGAIN);
+    pub(crate) fn ask_about_held(&mut self, now: Duration, is_usable: bool) -> Duration {
+        let pause = if is_usable { AGAIN } else { self.held_pause };
+        let due = self.held_asked.map_or(now, |at| at + pause);
         let wait = due.saturating_sub(now);
         if wait.is_zero() {
             self.held_asked = Some(now);
+            self.held_pause = (self.held_pause * 2).clamp(AGAIN_SOON, AGAIN);
         }
         wait
     }

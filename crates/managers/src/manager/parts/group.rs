@@ -9,7 +9,7 @@ use super::trouble::Trouble;
 use crate::election_timeout::TimeoutFloor;
 use crate::ids::ClusterId;
 use crate::join::Observed;
-use crate::status::RaftStatus;
+use crate::status::{LogEnd, RaftStatus};
 
 /// When the leader is dead, the voters start elections one after the other, in the order of their
 /// ids. This is the delay between one voter and the next voter.
@@ -23,6 +23,11 @@ pub(crate) struct GroupPart {
     /// The id of the Raft group for which this manager has stored data. The data is on
     /// disk, or in memory if there is no data directory.
     pub(crate) written: Option<ClusterId>,
+    /// The group whose data this process has found at its start.
+    pub(crate) inherited: Option<ClusterId>,
+    /// Where the log ended when this process first saw it, and when it has first grown.
+    pub(crate) first_log: Option<LogEnd>,
+    pub(crate) led_at: Option<Duration>,
     /// The voters of a new group, until its first configuration is written.
     pub(crate) voters: Option<Vec<NodeId>>,
     /// The last Raft status that this manager has handled.
@@ -43,6 +48,8 @@ pub(crate) struct GroupPart {
     pub(crate) campaigns: Option<bool>,
     /// Whether this manager is a voter, and its Raft status shows no working leader.
     pub(crate) doubts: bool,
+    /// Whether this leader has still to find out if its log has gone back in time.
+    pub(crate) holds_back: bool,
     /// The problems of the Raft log that were already reported.
     pub(crate) trouble: Trouble,
 }
@@ -51,6 +58,7 @@ impl GroupPart {
     pub(crate) fn new(written: Option<ClusterId>) -> Self {
         Self {
             written,
+            inherited: written,
             ..Self::default()
         }
     }

@@ -7,9 +7,11 @@ mod confirming;
 mod group;
 mod quorum;
 mod recovery;
+mod rivals;
 mod trouble;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use dui_core::{LeaderNews, NodeId};
 
@@ -18,6 +20,7 @@ pub(super) use confirming::Confirming;
 pub(super) use group::GroupPart;
 pub(super) use quorum::Quorum;
 pub(super) use recovery::{By, Recovery, Reset, Source, Step};
+pub(super) use rivals::{Rival, Rivals};
 pub(super) use trouble::RETRY;
 
 /// The progress of a manager that is leaving or was reset.
@@ -44,6 +47,10 @@ pub(super) struct Reported {
     pub(super) logged: Option<LeaderNews>,
     /// The term of the last line `lead_taken`, until `lead_lost` follows it.
     pub(super) lead: Option<u64>,
+    /// The two clusters that this node sees, while it sees two.
+    pub(super) rivalry: Option<String>,
+    /// When this manager found that the log had gone back in time, and what it found.
+    pub(super) rewind: Option<(Duration, String)>,
 }
 
 /// This manager's unanswered requests to other managers.

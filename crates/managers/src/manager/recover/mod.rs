@@ -28,6 +28,7 @@ use super::parts::{By, Quorum, RETRY, Reset, Source, Step};
 use super::{Done, Lock, Manager, NewCluster, NotDone, Order, Output, Reply, Ticket};
 use crate::backup::Backup;
 use crate::bootstrap::{Decision, Proposal};
+use crate::fork::Fork;
 use crate::ids::ClusterId;
 use crate::state::{State, revision_after};
 use crate::status::FullCopy;
@@ -265,7 +266,11 @@ impl Manager {
         let alone = Proposal::new(self.setup.cluster.as_str(), voters, nonce);
         let alone =
             alone.ok_or_else(|| NotDone::new("not_done", "no manager can create the cluster"))?;
-        Ok((alone.id(), revision))
+        let fork = Fork {
+            is_restored: made_ms.is_some(),
+            revision: state.kv().revision().unsigned_abs(),
+        };
+        Ok((fork.mark(alone.id()), revision))
     }
 
     /// Creates the data for the Raft group of the new cluster, starting from `copy`.

@@ -4,7 +4,11 @@
 
 use std::time::Duration;
 
+use dui_core::NodeId;
+
 use crate::bootstrap::Proposal;
+use crate::bugs::Bug;
+use crate::fork::Fork;
 use crate::ids::ClusterId;
 use crate::manager::parts::{RETRY, Reset, Step};
 use crate::manager::{Manager, NotDone, Output, Reply};
@@ -111,14 +115,21 @@ impl Manager {
     /// Asks the voters of the cluster `other` whether `other` has replaced this manager's cluster.
     /// This manager might have missed the recovery that created `other`.
     pub(in crate::manager) fn ask_origins(&mut self, other: ClusterId) {
+        let proof = self
+            .rivals
+            .known
+            .get(&other)
+            .and_then(|it| it.proof.as_ref());
+        if let Some((_, standing)) = proof.filter(|(_, it)| it.revision.is_some()) {
+            return self.handle_origins(other, Some(standing.origins.clone()));
+        }
         let now = self.now.mono;
         let asked = self.recovery.origins_asked;
         if asked.is_some_and(|(id, at)| id == other && now < at + RETRY) {
             return;
         }
         self.recovery.origins_asked = Some((other, now));
-        let news = self.facts.observed.news.iter();
-        let voters = news.flat_map(|news| &news.voters).take(VOTERS_MAX);
+        let voters = self.voters_of(other).iter().take(VOTERS_MAX);
         let voters = voters.copied().collect();
         self.push(Output::AskOrigins(other, voters));
     }
@@ -134,16 +145,7 @@ impl Manager {
         if own == other || !origins.contains(&own) || self.leaving.given_up {
             return;
         }
-        let observed = &self.facts.observed;
-        let theirs = observed.news.as_ref().map(|news| &news.voters);
-        let alive = |id: &&dui_core::NodeId| {
-            observed.is_here(**id) && !theirs.is_some_and(|theirs| theirs.contains(id))
-        };
-        let works = self.facts.group.as_ref().is_some_and(|group| {
-            let voters = &group.raft.voters;
-            voters.iter().filter(alive).count() > voters.len() / 2
-        });
-        if works {
+        if !self.is_replaced(other, Fork::from(own, &origins, other)) {
             return;
         }
         if self.setup.ephemeral {
@@ -152,5 +154,40 @@ impl Manager {
         } else {
             self.mark_reset(Reset::Elsewhere { own, other });
         }
+    }
+
+    /// Whether this manager may give up its cluster for the successor `other`, without an operator.
+    /// A restore never justifies the loss of a log or a vote: it may be a drill.
+    fn is_replaced(&self, other: ClusterId, fork: Option<Fork>) -> bool {
+        let is_restored = fork.is_some_and(|fork| fork.is_restored);
+        let is_careless = self.join.bugs.has(Bug::ResetsForAnyCopy);
+        let is_recovered = |revision| {
+            is_careless || !is_restored && fork.is_some_and(|fork| fork.revision >= revision)
+        };
+        let Some(group) = &self.facts.group else {
+            // A sound log that does not run at the moment may have more than the successor.
+            let lacks_log = self.group.written.is_none() || self.damaged().is_some();
+            let may = self.setup.ephemeral || lacks_log && is_recovered(0);
+            return may && self.may_leave_for(other);
+        };
+        let (observed, theirs) = (&self.facts.observed, self.voters_of(other));
+        let alive = |id: &&NodeId| observed.is_here(**id) && !theirs.contains(id);
+        let voters = &group.raft.voters;
+        if voters.iter().filter(alive).count() > voters.len() / 2 {
+            return false;
+        }
+        // In memory, the successor has the longest log that was left, or an operator has chosen it.
+        if self.setup.ephemeral && !is_restored {
+            return true;
+        }
+        is_recovered(group.state.kv().revision().unsigned_abs())
+            && (is_careless || !self.is_beside(other))
+    }
+
+    fn voters_of(&self, other: ClusterId) -> &[NodeId] {
+        let rival = self.rivals.known.get(&other).map(|rival| &rival.news);
+        let held = self.facts.observed.news.as_ref();
+        let news = rival.or(held.filter(|news| news.cluster_id == other.0));
+        news.map_or(&[], |news| &news.voters)
     }
 }

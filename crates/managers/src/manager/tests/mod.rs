@@ -42,6 +42,34 @@ fn managers_with_unlike_disks_create_one_cluster_or_say_why_not_and_elect_a_lead
 }
 
 #[test]
+fn a_copy_never_harms_the_original() {
+    // Such a life takes three times as long as the others.
+    let lives = seeds()
+        .step_by(3)
+        .map(|seed| Town::with_copies(seed, None).live_with_copies());
+    let wrongs: Vec<String> = lives.filter_map(Result::err).collect();
+    assert!(wrongs.is_empty(), "{}", wrongs.join("\n"));
+}
+
+#[test]
+fn the_town_finds_each_way_in_which_a_copy_does_harm() {
+    for (bug, what) in [
+        (Bug::FollowsHighestRevision, "goes to a copy"),
+        (Bug::ForgetsRivals, "goes to a copy"),
+        (Bug::CopyTakesNewcomers, "goes to a copy"),
+        (Bug::ResetsForAnyCopy, "discards its log"),
+        (Bug::IgnoresRewind, "a token has gone back"),
+        (Bug::RaisesOnlyItsToken, "a revision has gone back"),
+        (Bug::FormerVoterTrustsLog, "does not serve"),
+    ] {
+        let towns = (0..500).map(|seed| Town::with_copies(seed, Some(Mistake::Rule(bug))));
+        let mut wrongs = towns.filter_map(|town| town.live_with_copies().err());
+        let found = wrongs.any(|wrong| wrong.contains(what));
+        assert!(found, "{bug:?} shows in no life of a town");
+    }
+}
+
+#[test]
 fn a_cluster_outlives_its_only_voter_however_soon_that_one_leaves() {
     let wrongs = |bug: Option<Bug>| {
         let towns = (0..1_000).map(move |seed| Town::on_loopback(seed, bug.map(Mistake::Rule)));
@@ -78,6 +106,7 @@ fn the_town_finds_each_rule_that_is_taken_out() {
             "does not come to rest",
         ),
         (loopback, Mistake::EachContinues, "two clusters"),
+        (loopback, Mistake::MissesManagers, "two clusters"),
         (loopback, Mistake::NoClock, "a token has gone back"),
         (unlike, Mistake::HidesItsKind, "have bootstrapped together"),
         (unlike, Mistake::NeverWaitsLonger, "does not come to rest"),

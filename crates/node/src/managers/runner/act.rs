@@ -33,6 +33,9 @@ impl Runner {
             let made = self.make_place(cluster).await;
             made.map_err(|why| self.note_fault(cluster, LogFault::Failed(why)))?;
         }
+        if let Some(loopback_lock) = &mut self.loopback_lock {
+            loopback_lock.show_log(cluster, self.setup.me);
+        }
         let (me, wire) = (self.setup.me, Arc::new(self.calls.clone()));
         let created = self.groups.created.take_if(|(of, _)| *of == cluster);
         let known = self.groups.stopped.as_ref();
@@ -75,7 +78,12 @@ impl Runner {
     /// manager's vote.
     async fn run_group(&mut self, group: Group) -> Result<(), String> {
         *lock(&self.managers.group) = Some(group.clone());
-        let following = follow_news(&self.managers.replica, &self.core, &self.history);
+        let following = follow_news(
+            &self.managers.replica,
+            group.cluster(),
+            &self.core,
+            &self.history,
+        );
         let loaded = tokio::select! {
             biased;
             loaded = group.loaded() => loaded,

@@ -8,6 +8,7 @@ use dui_managers::claims;
 use dui_managers::ids::ClusterId;
 use dui_managers::manager::{Input, Output};
 use dui_managers::rpc::{Request, Response};
+use dui_managers::standing::{self, Standing};
 use dui_raft::group::{Lane, Transport};
 use tokio::time::timeout;
 
@@ -32,6 +33,16 @@ impl Runner {
                 // needed.
                 let _ = sender.send(Message::Input(input)).await;
             }
+        });
+    }
+
+    /// Asks the manager `id`, a voter of `cluster`, for its standing.
+    pub(super) fn ask_standing(&self, id: NodeId, cluster: ClusterId) {
+        let (calls, sender) = (self.calls.clone(), self.managers.messages.clone());
+        tokio::spawn(async move {
+            let standing = standing_of(&calls, id, cluster).await;
+            // Sending fails only if the runner task has ended.
+            let _ = sender.send(Message::Standing(id, standing)).await;
         });
     }
 
@@ -100,6 +111,17 @@ async fn answer_to(question: Output, calls: &RpcClient, me: NodeId) -> Option<In
             }
             Some(Input::Origins(other, None))
         }
+        _ => None,
+    }
+}
+
+async fn standing_of(calls: &RpcClient, id: NodeId, cluster: ClusterId) -> Option<Standing> {
+    let answer = calls.call(id, Lane::Log, standing::REQUEST.into(), CONFIRM_MAX);
+    if let Some(standing) = Standing::decode(&answer.await.ok()?) {
+        return Some(standing);
+    }
+    match call(calls, id, &Request::News(cluster)).await? {
+        Response::News(news) => Some(Standing::of_older(news.map(|_| cluster))),
         _ => None,
     }
 }

@@ -9,6 +9,7 @@ mod act;
 mod ask;
 mod damage;
 mod files;
+mod followed;
 mod groups;
 mod repair;
 
@@ -19,7 +20,7 @@ use std::time::Duration;
 use dui_core::{Event, LeaderNews, Now, Role};
 use dui_managers::join::Observed;
 use dui_managers::manager::{
-    Done, Facts, Input, Lock, Manager, Order, Output, Reply, Setup, Ticket, Written,
+    Done, Facts, Followed, Input, Lock, Manager, Order, Output, Reply, Setup, Ticket, Written,
 };
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, spawn_blocking};
@@ -53,6 +54,10 @@ pub(crate) struct Runner {
     loopback_lock: Option<LoopbackLock>,
     groups: Groups,
     damage: Option<damage::Damage>,
+    /// What this worker has last stored about its cluster.
+    kept: Option<Followed>,
+    /// The task that stores `kept`.
+    keeping: Option<JoinHandle<()>>,
     /// The reply channels of the requests that the manager has not answered yet.
     open: BTreeMap<Ticket, oneshot::Sender<Reply>>,
     tickets: Ticket,
@@ -87,6 +92,8 @@ impl Runner {
             loopback_lock: is_member.then(|| LoopbackLock::new(setup.cluster.clone())),
             groups: Groups::default(),
             damage: None,
+            kept: None,
+            keeping: None,
             open: BTreeMap::new(),
             tickets: 0,
             began: now,
@@ -111,6 +118,7 @@ impl Runner {
 
     /// Runs until the node stops.
     async fn run(mut self: Box<Self>) {
+        self.recall_followed().await;
         self.take(Input::Begin).await;
         while !self.core.is_stopped() {
             let at = self.manager.deadline().map(|at| self.began + at);
@@ -131,6 +139,10 @@ impl Runner {
         }
         self.managers.replica.stop();
         self.groups.stop().await;
+        // The task keeps the data directory locked.
+        if let Some(keeping) = self.keeping.take() {
+            let _ = keeping.await;
+        }
     }
 
     /// Handles a change in the Raft group. `agreed` is `true` if the replicated state has changed,
@@ -166,6 +178,12 @@ impl Runner {
                 self.take(input).await;
             }
             Message::Serving(serving) => self.manager.handle_serving(serving),
+            Message::Standing(id, standing) => self.manager.handle_standing(id, standing),
+            Message::AskStanding(reply) => {
+                let (uptime, group) = (self.began.elapsed(), self.groups.facts());
+                // Ignore a send error. It only means that the caller has stopped waiting.
+                let _ = reply.send(self.manager.standing(uptime, group.as_ref()));
+            }
             Message::Group(cluster, reply) => {
                 if !self.groups.runs() {
                     self.take(Input::Wanted(cluster)).await;
@@ -204,9 +222,10 @@ impl Runner {
         let mut next = Some(input);
         while let Some(input) = next.take() {
             let facts = self.facts(&input).await;
-            let seen = Seen::of(&facts);
+            let seen = Seen::of(self.manager.route(&facts), &facts.observed);
+            let is_trusted = self.manager.trusts(&facts);
             self.manager.handle(self.now(), facts, input);
-            self.managers.show(&self.manager, seen);
+            self.managers.show(&self.manager, seen, is_trusted);
             while next.is_none()
                 && let Some(output) = self.manager.poll_output()
             {
@@ -214,6 +233,15 @@ impl Runner {
                 // manager requests no action.
                 next = Box::pin(self.carry_out(output)).await.map(Input::Done);
             }
+        }
+        while let Some((id, cluster)) = self.manager.poll_question() {
+            self.ask_standing(id, cluster);
+        }
+        self.keep_followed();
+        if let Some(loopback_lock) = &mut self.loopback_lock
+            && !self.groups.runs()
+        {
+            loopback_lock.hide_log();
         }
     }
 
@@ -298,7 +326,9 @@ impl Runner {
                 let loopback_lock = self.loopback_lock.as_mut()?;
                 let taken = match name {
                     Lock::Bootstrap => loopback_lock.may_bootstrap(),
-                    Lock::Successor(cluster) => loopback_lock.may_continue(cluster),
+                    Lock::Successor(cluster) => {
+                        loopback_lock.may_continue(cluster, self.manager.compared())
+                    }
                 };
                 return Some(Done::Lock(name, taken.map_err(|error| error.to_string())));
             }
@@ -331,11 +361,17 @@ impl Runner {
             // The next three match arms call `dui-core`. `ask` fails only if the node has stopped,
             // so its errors are ignored.
             Output::PublishLeader(news) => {
-                let reported = self.core.ask(|peer, now| peer.tell_leader(now, news));
+                let reported = self.core.ask(|peer, now| {
+                    peer.follow_cluster(news.cluster_id);
+                    peer.tell_leader(now, news);
+                });
                 let _ = reported.await;
             }
             Output::ConfirmLeader(news) => {
-                let reported = self.core.ask(|peer, now| peer.confirm_leader(now, news));
+                let reported = self.core.ask(|peer, now| {
+                    peer.follow_cluster(news.cluster_id);
+                    peer.confirm_leader(now, news);
+                });
                 let _ = reported.await;
             }
             Output::DenyLeader(claim) => {

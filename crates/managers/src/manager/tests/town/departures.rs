@@ -101,7 +101,7 @@ impl Town {
         }
     }
 
-    fn run_until(&mut self, is_done: impl Fn(&Self) -> bool) {
+    pub(super) fn run_until(&mut self, is_done: impl Fn(&Self) -> bool) {
         for _ in 0..CALM {
             self.moment();
             if is_done(self) {

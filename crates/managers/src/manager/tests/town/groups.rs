@@ -19,7 +19,7 @@ use crate::status::{LogEnd, RaftStatus, StoreMetrics};
 use crate::voters::Step;
 
 /// The state on which the majority of a group has agreed.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Group {
     pub(super) state: State,
     pub(super) voters: BTreeSet<NodeId>,
@@ -40,6 +40,23 @@ pub(super) struct Copy {
     state: Arc<State>,
     /// The term in which this manager leads, as far as it knows.
     leads: Option<u64>,
+}
+
+impl Copy {
+    /// A manager that is no voter any more starts an election, which nobody answers.
+    pub(super) fn campaign_in_vain(&mut self) {
+        (self.raft.term, self.raft.leader) = (self.raft.term + 1, None);
+    }
+
+    fn has_members_of(&self, other: &Copy) -> bool {
+        let (term, leader) = (other.raft.term, other.raft.leader);
+        other.raft
+            == RaftStatus {
+                term,
+                leader,
+                ..self.raft.clone()
+            }
+    }
 }
 
 impl Town {
@@ -71,7 +88,11 @@ impl Town {
     pub(super) fn group_facts(&mut self, id: NodeId) -> Option<GroupFacts> {
         // Add a random number of uncommitted records to the log. So the logs can change
         // while the managers compare them.
-        let grown = self.chance(3) as u64;
+        let grown = if self.loopback {
+            self.chance(3) as u64
+        } else {
+            0
+        };
         let copy = self.nodes[&id].group.clone()?;
         let group = self.groups.get(&copy.cluster);
         let leads = copy.leads.is_some();
@@ -84,13 +105,16 @@ impl Town {
             Some(group) => (group.raft(), Arc::new(group.state.clone())),
             None => (copy.raft, copy.state),
         };
-        if let Some(group) = group {
+        // A former voter gets no messages, so it keeps the last leader that it has heard.
+        if let Some(group) = group.filter(|group| group.takes(id)) {
             let led = self.works(copy.cluster);
             let leader = group
                 .leader
                 .filter(|leader| led && *leader != id && !self.cuts.contains(&(*leader, id)));
             raft.term = group.term;
             raft.leader = if leads { Some(id) } else { leader };
+            let kept = &mut self.nodes.get_mut(&id)?.group.as_mut()?.raft;
+            (kept.term, kept.leader) = (raft.term, raft.leader);
         }
         if let Some(term) = copy.leads {
             let everybody = raft.voters.union(&raft.learners);
@@ -114,7 +138,7 @@ impl Town {
             cluster: copy.cluster,
             log: LogEnd {
                 term: 1,
-                index: raft.applied * 4 + grown,
+                index: raft.applied * 4 + grown + if self.loopback { 0 } else { state.revision() },
             },
             elections: self.elections(copy.cluster, id),
             store: StoreMetrics::default(),
@@ -233,7 +257,7 @@ impl Town {
             let cut = group
                 .leader
                 .is_some_and(|leader| self.cuts.contains(&(leader, id)));
-            let known = group.takes(id) && !cut && self.works(cluster);
+            let known = group.takes(id) && !cut && self.works(cluster) && !self.is_starved(id);
             let copy = group.copy(cluster);
             let still = group.leader == Some(id);
             let Some(group) = &mut self.nodes.get_mut(&id).unwrap().group else {
@@ -241,7 +265,7 @@ impl Town {
             };
             let leads = group.leads.filter(|_| still);
             let deposed = group.leads.is_some() && leads.is_none();
-            let news = known && (group.state != copy.state || group.raft != copy.raft);
+            let news = known && (group.state != copy.state || !group.has_members_of(&copy));
             group.leads = leads;
             if news {
                 (group.raft, group.state) = (copy.raft, copy.state);
@@ -315,10 +339,9 @@ impl Town {
             if let Some(election) = election {
                 let token = election.revision;
                 self.tell(format!("{} leads {cluster} by {token}", id.0));
-                if token <= self.token {
+                if self.is_chosen(cluster) && token <= std::mem::replace(&mut self.token, token) {
                     self.complain("a token has gone back");
                 }
-                self.token = token;
             }
         }
         self.report(id, round, term, worked);
@@ -385,7 +408,7 @@ impl Group {
         }
     }
 
-    fn takes(&self, id: NodeId) -> bool {
+    pub(super) fn takes(&self, id: NodeId) -> bool {
         let former = self.former.as_ref();
         let votes = self.voters.contains(&id) || former.is_some_and(|former| former.contains(&id));
         votes || self.learners.contains(&id)

@@ -1,12 +1,13 @@
 //! Town: a simulated cluster, in which managers start, crash, leave and are cut off in any order.
 //!
-//! There are three kinds of towns:
+//! There are four kinds of towns:
 //!
 //! - On loopback, no manager has a disk or uses `--expect`. A kernel lock decides which manager
 //!   bootstraps. A failed node never comes back.
 //! - Three managers have a disk each, and one disk may be lost. Their network loses
 //!   and delays messages, and has partitions.
 //! - Some managers have no disk, and some have a slow one.
+//! - Managers and workers have an operator who makes copies: see [`copies`].
 //!
 //! Each node runs the real [`Manager`]. A Raft group is simulated by a single
 //! object, which can change only while a majority is running. Each manager has a
@@ -18,26 +19,31 @@
 //! leader.
 
 mod checks;
+mod copies;
 mod departures;
 mod disks;
 mod groups;
+mod news;
 mod outputs;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use dui_core::{Event, LeaderNews, Member, MemberState, NodeId, Now};
+use dui_core::{Event, LeaderNews, Member, MemberState, NodeId, Now, Role};
 
-use super::super::{Facts, Input, Manager, Setup, Ticket, Written};
+use super::super::{Facts, Followed, Input, Manager, Setup, Ticket, Written};
 use crate::bugs::{Bug, Bugs};
 use crate::election_timeout::ElectionTimeout;
 use crate::ids::ClusterId;
 use crate::join::Observed;
 use crate::join::tests::member;
-use crate::rpc::Request;
+use crate::rpc::{Request, Response};
+use crate::standing::Standing;
 use crate::voters::Rules;
+use copies::{Operator, is_worker};
 use disks::is_ephemeral;
 use groups::{Copy, Group};
+use news::Claims;
 
 /// The length of one step of the simulation.
 const TICK: Duration = Duration::from_millis(20);
@@ -47,6 +53,7 @@ const WILD: usize = 1_500;
 const CALM: usize = 5_000;
 /// The maximum number of nodes that run at the same time.
 const ALIVE_MAX: usize = 5;
+const STARVED: Duration = Duration::from_secs(4);
 const WALL_MS: u64 = 1_797_000_000_000;
 
 /// How a simulation ends.
@@ -67,6 +74,8 @@ pub(super) enum Mistake {
     Rule(Bug),
     /// The kernel lock does not work, so several managers can recover the same cluster.
     EachContinues,
+    /// A manager gets the lock for a recovery although it has missed a manager with a log.
+    MissesManagers,
     /// A manager gets the bootstrap lock although another manager already belongs to a cluster.
     IgnoresMembers,
     /// The wall clocks always show zero.
@@ -90,6 +99,8 @@ pub(super) struct Town {
     loopback: bool,
     /// Whether some managers have no disk, and some have a slow one.
     unlike: bool,
+    /// Set in a town with copies.
+    operator: Option<Operator>,
     mistake: Option<Mistake>,
     nodes: BTreeMap<NodeId, Node>,
     /// The nodes that are gone: their last state, and the contents of their disks.
@@ -103,6 +114,8 @@ pub(super) struct Town {
     /// The sender and the receiver of each request that has no answer yet.
     open: BTreeMap<Ticket, (NodeId, NodeId)>,
     tickets: Ticket,
+    /// The latest response of any node.
+    response: Option<Response>,
     /// The node that has the kernel's lock for the bootstrap.
     lock_holder: Option<NodeId>,
     /// For each cluster, the node that holds the kernel lock for the recovery of this cluster. The
@@ -121,7 +134,10 @@ struct Node {
     knows: BTreeMap<NodeId, MemberState>,
     /// The members that are alive but unreachable. This node shows them as failed.
     silent: BTreeSet<NodeId>,
+    /// Until this time, the node learns of no new member, no record and no news.
+    starved_until: Duration,
     news: Option<LeaderNews>,
+    claims: Claims,
     view: Option<(ClusterId, u64)>,
     /// The group that this manager runs.
     group: Option<Copy>,
@@ -137,6 +153,9 @@ impl Node {
     fn member(&self, id: NodeId, state: MemberState) -> Member {
         let mut member = member(id, state);
         member.crashed &= !self.silent.contains(&id);
+        if is_worker(id) {
+            member.role = Role::Worker;
+        }
         member
     }
 }
@@ -147,6 +166,8 @@ struct Disk {
     written: Written,
     /// The log of the manager's group.
     log: Option<Copy>,
+    /// The cluster that a worker has followed.
+    followed: Option<Vec<u8>>,
 }
 
 /// A message that arrives later, or is lost.
@@ -155,6 +176,12 @@ enum Mail {
     Request(Request),
     /// An input that a node receives later, such as the result of its own request.
     Input(Input),
+    /// The node asks these managers to confirm this news.
+    Witnesses(LeaderNews, Vec<NodeId>),
+    /// A question for the receiver's standing.
+    Question,
+    /// The standing of the sender, or `None` after a timeout.
+    Standing(Option<Standing>),
 }
 
 struct Envelope {
@@ -189,6 +216,7 @@ impl Town {
             departures: BTreeMap::new(),
             loopback,
             unlike: false,
+            operator: None,
             mistake,
             nodes: BTreeMap::new(),
             gone: BTreeMap::new(),
@@ -199,6 +227,7 @@ impl Town {
             mail: Vec::new(),
             open: BTreeMap::new(),
             tickets: 0,
+            response: None,
             lock_holder: None,
             successors: BTreeMap::new(),
             token: 0,
@@ -243,6 +272,7 @@ impl Town {
             12..=13 if !self.loopback => self.cut(),
             14..=18 => self.cuts.clear(),
             19..=22 => self.depose(),
+            23..=24 if self.loopback => self.starve(),
             _ => {}
         }
     }
@@ -264,13 +294,17 @@ impl Town {
         } else {
             return;
         };
+        self.launch(id, disk);
+    }
+
+    fn launch(&mut self, id: NodeId, disk: Disk) {
         self.tell(format!("{} starts", id.0));
         let mut seed = [0; 32];
         seed[..8].copy_from_slice(&(self.chance(usize::MAX) as u64).to_be_bytes());
         let setup = Setup {
             me: id,
             cluster: "town".parse().unwrap(),
-            manager: true,
+            manager: !is_worker(id),
             expect: (!self.loopback).then_some(3),
             loopback: self.loopback,
             ephemeral: is_ephemeral(id),
@@ -281,12 +315,17 @@ impl Town {
         if let Some(Mistake::Rule(bug)) = self.mistake {
             manager.join.bugs = Bugs(Some(bug));
         }
+        if let Some(bytes) = &disk.followed {
+            manager.remember(Followed::decode(bytes).unwrap());
+        }
         let node = Node {
             manager,
             began: self.now,
             silent: BTreeSet::new(),
             knows: BTreeMap::from([(id, MemberState::Alive)]),
+            starved_until: Duration::ZERO,
             news: None,
+            claims: Claims::default(),
             view: None,
             group: None,
             disk,
@@ -316,7 +355,18 @@ impl Town {
         }
         let lost = !self.loopback && self.losses > 0 && self.chance(8) == 0;
         self.losses -= usize::from(lost);
-        self.end(id, MemberState::Failed, !self.loopback && !lost);
+        self.end(id, MemberState::Failed, !is_ephemeral(id) && !lost);
+    }
+
+    fn starve(&mut self) {
+        if let Some(id) = self.somebody() {
+            self.tell(format!("{} starves", id.0));
+            self.nodes.get_mut(&id).unwrap().starved_until = self.now + STARVED;
+        }
+    }
+
+    fn is_starved(&self, id: NodeId) -> bool {
+        !self.calm && self.now < self.nodes[&id].starved_until
     }
 
     fn end(&mut self, id: NodeId, how: MemberState, keeps_disk: bool) {
@@ -329,6 +379,15 @@ impl Town {
             self.later(asker, Input::Status(id, None));
         }
         node.disk.log = node.group.or(node.disk.log);
+        // The node may start again before the next step would notice that it was gone.
+        if self.operator.is_some() {
+            for group in self.groups.values_mut() {
+                group.leader.take_if(|leader| *leader == id);
+            }
+        }
+        if is_worker(id) {
+            node.disk.followed = node.manager.followed().map(|it| it.encode());
+        }
         self.gone.insert(id, (how, keeps_disk.then_some(node.disk)));
         self.lock_holder = self.lock_holder.filter(|lock_holder| *lock_holder != id);
     }
@@ -389,16 +448,21 @@ impl Town {
             self.elect(cluster);
             self.catch_up(cluster);
         }
-        self.check_that_there_is_one();
+        if self.operator.is_none() {
+            self.check_that_there_is_one();
+        }
     }
 
     /// Randomly updates what the node `id` knows about the other nodes. On loopback, each
-    /// node knows all other nodes after a second.
+    /// node knows all other nodes after a second, unless it is starved.
     fn see(&mut self, id: NodeId) {
         let age = self.now.saturating_sub(self.nodes[&id].began);
         let all = self.calm || (self.loopback && age >= Duration::from_millis(900));
         for other in self.ids() {
             let known = self.nodes[&id].knows.contains_key(&other);
+            if !known && (self.is_starved(id) || self.is_unplugged(id, other)) {
+                continue;
+            }
             if self.chance(8) == 0 || (all && !known) {
                 let blurred = !self.calm && self.chance(4) == 0 && other != id;
                 let state = if self.cuts.contains(&(id, other)) {
@@ -442,29 +506,18 @@ impl Town {
         node.manager.handle_event(now, &event);
     }
 
-    /// Simulates gossip: the node `id` gets the leader news of a random node.
-    fn chat(&mut self, id: NodeId) {
-        let other = self.somebody().unwrap_or(id);
-        if self.cuts.contains(&(id, other)) || (!self.calm && self.chance(4) > 0) {
-            return;
-        }
-        let reported = self.nodes.get(&other).and_then(|other| other.news.clone());
-        let Some(reported) = reported else {
-            return;
-        };
-        let node = self.nodes.get_mut(&id).unwrap();
-        let newer = |news: &LeaderNews| reported.is_newer_than(news);
-        if node.news.as_ref().is_none_or(newer) {
-            node.news = Some(reported.clone());
-            self.give(id, Input::News(reported));
-        }
-    }
-
     fn deliver(&mut self, letter: Envelope) {
         let Envelope { from, to, mail } = letter;
         let reached = self.nodes.contains_key(&to) && !self.cuts.contains(&(from, to));
         match mail {
             Mail::Input(input) => self.give(to, input),
+            Mail::Witnesses(claim, asked) => self.ask_witnesses(to, claim, &asked),
+            Mail::Question => self.answer_question(from, to, reached),
+            Mail::Standing(standing) => {
+                if let Some(node) = self.nodes.get_mut(&to) {
+                    node.manager.handle_standing(from, standing);
+                }
+            }
             Mail::Request(request) if reached => {
                 self.tickets += 1;
                 let ticket = self.tickets;
@@ -506,10 +559,13 @@ impl Town {
         Facts {
             observed: Observed {
                 members: knows.map(|(id, state)| node.member(*id, *state)).collect(),
+                forgotten: self.forgotten(),
                 news: node.news.clone(),
+                unconfirmed: !node.claims.is_confirmed,
+                claims: node.claims.all().cloned().collect(),
                 ..Observed::default()
             },
-            waiting: Vec::new(),
+            waiting: node.waiting(),
             group,
             view: node.view,
         }
@@ -519,6 +575,7 @@ impl Town {
 
     fn complain(&mut self, what: &str) {
         let place = match (self.loopback, self.unlike) {
+            _ if self.operator.is_some() => "with copies",
             (true, _) => "on loopback",
             (_, true) => "of unlike ones",
             _ => "of three",

@@ -41,6 +41,12 @@ impl Town {
                 }
             }
         }
+        while let Some(node) = self.nodes.get_mut(&id)
+            && let Some((to, _)) = node.manager.poll_question()
+        {
+            let (from, mail) = (id, Mail::Question);
+            self.mail.push(Envelope { from, to, mail });
+        }
     }
 
     /// Passes an input to a manager later.
@@ -77,8 +83,13 @@ impl Town {
                 self.complain("a voter campaigns without a pre-vote against a silent leader");
             }
             Output::Campaign(leader) => {
-                let group = self.groups.get_mut(&node.group.as_ref()?.cluster)?;
-                group.leader.take_if(|leads| *leads == leader);
+                let copy = node.group.as_mut()?;
+                let group = self.groups.get_mut(&copy.cluster)?;
+                if group.takes(id) {
+                    group.leader.take_if(|leads| *leads == leader);
+                } else {
+                    copy.campaign_in_vain();
+                }
             }
             Output::Record(round, term, command) => self.record(id, round, term, &command),
             Output::Step(term, step) => self.step(id, term, &step),
@@ -99,10 +110,11 @@ impl Town {
                 let origins = self.groups[&other].state.origins().to_vec();
                 self.later(id, Input::Origins(other, reported.then_some(origins)));
             }
-            Output::PublishLeader(news) => {
-                if node.news.as_ref().is_none_or(|old| news.is_newer_than(old)) {
-                    node.news = Some(news);
-                }
+            Output::PublishLeader(news) | Output::ConfirmLeader(news) => self.confirm(id, news),
+            Output::DenyLeader(claim) => node.claims.deny(self.now, claim),
+            Output::AskWitnesses(claim, asked) => {
+                let (from, to, mail) = (id, id, Mail::Witnesses(claim, asked));
+                self.mail.push(Envelope { from, to, mail });
             }
             Output::Views(cluster, views) => {
                 let number = match views {
@@ -122,6 +134,9 @@ impl Town {
             Output::CreateGroup(cluster, state) => {
                 self.create_group(id, cluster, *state);
                 return Some(Done::GroupCreated(Ok(())));
+            }
+            Output::Reply(_, Reply::Response(news @ Response::News(_))) => {
+                self.response = Some(news)
             }
             Output::Reply(ticket, reply) => {
                 let asker = self.open.remove(&ticket);
@@ -144,15 +159,12 @@ impl Town {
             Output::Prepared => {
                 self.departures.insert(id, self.now);
             }
-            // Only an operator or a forged message causes these outputs.
-            Output::AskWitnesses(..)
-            | Output::AskLeaders(_)
+            Output::MarkReset => self.complain("a manager discards its log without an operator"),
+            // Only an operator causes these outputs.
+            Output::AskLeaders(_)
             | Output::AskForLead
-            | Output::ConfirmLeader(_)
-            | Output::DenyLeader(_)
             | Output::Operate(..)
-            | Output::BackUp(..)
-            | Output::MarkReset => self.complain("nobody has asked for that"),
+            | Output::BackUp(..) => self.complain("nobody has asked for that"),
         }
         None
     }
@@ -200,7 +212,11 @@ impl Town {
                 let first = successor.is_none_or(|successor| {
                     *successor == id || !self.nodes.contains_key(successor)
                 });
-                let may = first || self.mistake == Some(Mistake::EachContinues);
+                let compared = self.nodes[&id].manager.compared();
+                let mut logs = self.nodes.keys().filter(|id| self.runs(origin, **id));
+                let knows_all = logs.all(|id| compared.contains(id))
+                    || self.mistake == Some(Mistake::MissesManagers);
+                let may = first && knows_all || self.mistake == Some(Mistake::EachContinues);
                 if may {
                     self.successors.insert(origin, id);
                 }
