@@ -3,7 +3,11 @@
 //! The name of a file holds its time and its cluster, so the directory is the only state. Only
 //! backups of the current cluster are removed. After a loss of all managers, an empty new cluster
 //! must not push out the backups that are needed.
+//!
+//! A clock that was ahead leaves files with times in the future. They look newer than every later
+//! backup, so they are reported, and are neither counted nor removed.
 
+use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
@@ -31,6 +35,8 @@ const RETRY: Duration = Duration::from_secs(30);
 const PIECE_TIMEOUT: Duration = Duration::from_secs(120);
 /// An unfinished file that nobody has written for this long was left by a killed process.
 const ABANDONED: Duration = Duration::from_secs(3_600);
+/// How far the clocks of nodes that share a directory may differ.
+const SKEW_MAX: Duration = Duration::from_secs(60);
 const STAMP: &str = "%Y%m%dT%H%M%SZ";
 
 /// The scheduled backups of a node.
@@ -39,10 +45,13 @@ pub(crate) struct Schedule {
     dir: PathBuf,
     every: Duration,
     keep: usize,
+    /// The files that were seen before their time. They do not count when that time comes either,
+    /// because their data is older than their names say.
+    future: BTreeSet<Saved>,
 }
 
 /// A backup in the directory.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Saved {
     made: SystemTime,
     cluster: String,
@@ -55,11 +64,12 @@ impl Schedule {
             dir: settings.backup_dir.value.clone()?,
             every: settings.backup_interval.value.0,
             keep: settings.backup_keep.value.get() as usize,
+            future: BTreeSet::new(),
         })
     }
 
     /// Makes backups for as long as the process runs.
-    pub(crate) async fn run(self, handle: Handle, app: App) {
+    pub(crate) async fn run(mut self, handle: Handle, app: App) {
         let (mut newest, mut failures) = (SystemTime::now(), 0);
         app.note_backups(newest, failures);
         // If the directory cannot be read, the first backup fails and reports it.
@@ -89,14 +99,14 @@ impl Schedule {
     }
 
     /// Makes a backup if one is due. Returns the time of the newest.
-    async fn turn(&self, handle: &Handle, app: &App) -> io::Result<SystemTime> {
+    async fn turn(&mut self, handle: &Handle, app: &App) -> io::Result<SystemTime> {
         let header = handle.consistent().header().await;
         let header = header.ok_or_else(|| io::Error::other("the node knows no cluster"))?;
         let cluster = format!("{:016x}", header.cluster_id);
         let saved = self.apart(Self::list).await?;
-        // A backup from the future, by a clock that was wrong, does not count.
+        self.note_future(&saved);
         let is_fresh = |it: &&Saved| {
-            it.cluster == cluster && it.made.elapsed().is_ok_and(|age| age < self.every)
+            self.counts(it, &cluster) && it.made.elapsed().is_ok_and(|age| age < self.every)
         };
         if let Some(fresh) = saved.iter().rfind(is_fresh) {
             return Ok(fresh.made);
@@ -111,6 +121,28 @@ impl Schedule {
         );
         self.apart(move |this| this.prune(&new)).await?;
         Ok(made)
+    }
+
+    fn is_ahead(&self, saved: &Saved) -> bool {
+        saved.made > SystemTime::now() + SKEW_MAX.min(self.every)
+    }
+
+    /// Whether `saved` is one of the backups of `cluster` that the schedule keeps.
+    fn counts(&self, saved: &Saved, cluster: &str) -> bool {
+        saved.cluster == cluster && !self.future.contains(saved)
+    }
+
+    /// Finds the files from the future among `saved`, and reports them.
+    fn note_future(&mut self, saved: &[Saved]) {
+        let is_future = |it: &&Saved| self.is_ahead(it) || self.future.contains(it);
+        self.future = saved.iter().filter(is_future).cloned().collect();
+        if let Some(first) = self.future.first() {
+            tracing::warn!(
+                target: "dui", event = "backups_from_future", count = self.future.len(),
+                file = %self.dir.join(first.name()).display(),
+                remedy = "check the clock. If it is right, these files are older than their names say: remove them",
+            );
+        }
     }
 
     /// The backups in the directory, oldest first. Creates the directory if it is missing.
@@ -140,7 +172,7 @@ impl Schedule {
     /// The time of the newest backup. Without one, that of the directory: a node that restarts often
     /// must not look as if it had just saved.
     fn unsaved_since(&self) -> io::Result<SystemTime> {
-        match self.list()?.last() {
+        match self.list()?.iter().rfind(|it| !self.is_ahead(it)) {
             Some(newest) => Ok(newest.made),
             None => fs::metadata(&self.dir)?.created(),
         }
@@ -149,7 +181,7 @@ impl Schedule {
     /// Removes the oldest backups of the cluster of `new`, but never `new` itself.
     fn prune(&self, new: &Saved) -> io::Result<()> {
         let mut others = self.list()?;
-        others.retain(|it| it.cluster == new.cluster && it.name() != new.name());
+        others.retain(|it| self.counts(it, &new.cluster) && it.name() != new.name());
         let mut surplus = others.iter().rev().skip(self.keep - 1);
         surplus.try_for_each(|old| remove(&self.dir.join(old.name())))
     }
@@ -254,11 +286,34 @@ mod tests {
             dir: dir.path().into(),
             every: Duration::ZERO,
             keep: 2,
+            future: BTreeSet::new(),
         };
         schedule.prune(&Saved::named(new).unwrap()).unwrap();
         let left = fs::read_dir(dir.path()).unwrap();
         let mut left: Vec<_> = left.map(|it| it.unwrap().file_name()).collect();
         left.sort();
         assert_eq!(left, kept);
+    }
+
+    #[test]
+    fn a_file_from_the_future_does_not_count_when_its_time_has_come() {
+        let saved = |name| Saved::named(name).unwrap();
+        let (reached, real, ahead) = (
+            saved("dui-20200101T000000Z-aa.backup"),
+            saved("dui-20200102T000000Z-aa.backup"),
+            saved("dui-29990101T000000Z-aa.backup"),
+        );
+        let mut schedule = Schedule {
+            dir: PathBuf::new(),
+            every: Duration::from_secs(3_600),
+            keep: 2,
+            future: [reached.clone()].into(),
+        };
+        let all = [reached, real, ahead];
+        schedule.note_future(&all);
+        assert_eq!(
+            all.map(|it| schedule.counts(&it, "aa")),
+            [false, true, false]
+        );
     }
 }

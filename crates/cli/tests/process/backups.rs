@@ -57,6 +57,29 @@ fn a_node_keeps_its_newest_backups_and_one_of_them_restores_above_a_bound() {
 }
 
 #[test]
+fn files_from_the_future_are_reported_and_push_out_no_backup() {
+    let (cluster, dir) = (Cluster::new("future"), tempfile::tempdir().unwrap());
+    let mut flags = vec!["--backup-interval", "1s", "--backup-keep", "3"];
+    flags.extend(["--backup-dir", dir.path().to_str().unwrap()]);
+    let ann = cluster.start("ann", &flags);
+    let first = ann.says("backup_saved", |_| true);
+    let first = first["file"].as_str().unwrap();
+    let (_, of_cluster) = first.rsplit_once('-').unwrap();
+    let future = [1, 2, 3].map(|day| format!("dui-2999010{day}T000000Z-{of_cluster}"));
+    let future = future.map(|name| dir.path().join(name));
+    for file in &future {
+        fs::write(file, "").unwrap();
+    }
+    let report = ann.says("backups_from_future", |report| report["count"] == 3);
+    assert_eq!(report["file"].as_str(), future[0].to_str());
+    let is_removed = || !Path::new(first).exists();
+    eventually("the first is removed", || is_removed().then_some(()));
+    drop(ann);
+    assert!(future.iter().all(|file| file.exists()));
+    assert!(backups(dir.path()).len() >= future.len() + 3);
+}
+
+#[test]
 fn a_directory_that_cannot_be_written_is_logged() {
     let cluster = Cluster::new("unsaved");
     let ann = cluster.start("ann", &["--backup-dir", "/dev/null/backups"]);
