@@ -1,6 +1,7 @@
 """Moves the data of a real etcd into dui and back: by `dui migrate`, and by snapshots. Users and roles move too."""
 
 import base64
+import hashlib
 import http.server
 import json
 import shutil
@@ -334,6 +335,24 @@ class Moving(unittest.TestCase):
         self.succeed(*etcdutl, self.stage.dir / "etcd-21030", "--bump-revision", 10**9, "--mark-compacted")
         self.succeed(peers.etcdctl(), "--endpoints", self.etcd(peers.etcd(), 21_030), "snapshot", "save", own)
         self.assertIn(f"at revision {newest + 10**9}", self.succeed(self.stage.binary, "backup", "--verify", own))
+
+    def test_keys_whose_lease_is_missing_from_a_snapshot_are_counted(self) -> None:
+        etcd, file = self.etcd(peers.etcd()), self.stage.dir / "etcd.db"
+        stores.call(etcd, "lease/grant", {"ID": 7, "TTL": 600})
+        for key, value in (("a", "orphan"), ("b\x1b[2J", "orphan"), ("c", "owned")):
+            stores.call(etcd, "kv/put", {"key": coded(key), "value": coded(value), "lease": 7})
+        self.succeed(*etcdctl(etcd, "snapshot", "save", file))
+        self.assertNotIn("lacks", self.succeed(self.stage.binary, "backup", "--verify", file))
+        # The lease follows the value, as field 6. The last 32 bytes are the hash.
+        pages = file.read_bytes()[:-32].replace(b"orphan\x30\x07", b"orphan\x30\x09")
+        file.write_bytes(pages + hashlib.sha256(pages).digest())
+        self.stage.spawn([self.stage.binary, "run", "--discovery", "none", "--expect", "3"])
+        net.wait_for("the manager answers", lambda: run(self.stage.binary, "members").returncode == 0, PATIENCE_S)
+        for told in (self.succeed(self.stage.binary, "backup", "--verify", file),
+                     run(self.stage.binary, "restore", file).stderr):
+            self.assertIn("lacks the lease of 2 keys (a, b", told)
+            self.assertNotIn("\x1b", told)
+        self.assertEqual([entry.get("lease") for entry in entries("127.0.0.1:7777")], [None, None, "7"])
 
     def test_a_migration_spares_the_locks_of_dui_and_renews_the_leases_that_etcd_has_already(self):
         etcd, dui = self.etcd(peers.etcd()), Flagged(self.stage, 1)

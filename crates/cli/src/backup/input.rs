@@ -13,6 +13,8 @@ use crate::failure::Failure;
 
 /// Enough bytes to tell the kind of a file.
 const BEGINNING_BYTES: u64 = 512;
+/// How many keys a message names.
+const KEYS_MAX: usize = 5;
 
 /// An open file.
 pub(super) enum Input {
@@ -89,11 +91,29 @@ fn foreign(beginning: &[u8]) -> String {
 }
 
 /// What a snapshot lacks, for people.
-pub(super) fn caveats(content: &SnapshotContent) -> impl Iterator<Item = &'static str> {
+pub(super) fn caveats(content: &SnapshotContent) -> impl Iterator<Item = String> {
     let hash = "the file has no hash, so damaged values cannot be noticed";
     let auth = "users are enabled in this snapshot: after the restore, clients must log in";
     let caveats = [(!content.has_hash, hash), (content.has_auth, auth)];
     caveats
         .into_iter()
-        .filter_map(|(holds, it)| holds.then_some(it))
+        .filter_map(|(holds, it)| holds.then_some(it.to_owned()))
+        .chain(orphans(&content.orphans))
+}
+
+/// Counts the keys whose lease is missing, and names the first ones.
+fn orphans(keys: &[Vec<u8>]) -> Option<String> {
+    let count = match keys.len() {
+        0 => return None,
+        1 => "1 key".into(),
+        count => format!("{count} keys"),
+    };
+    let named = keys.iter().take(KEYS_MAX);
+    let named: Vec<_> = named.map(|key| String::from_utf8_lossy(key)).collect();
+    let more = if keys.len() > KEYS_MAX { ", …" } else { "" };
+    Some(format!(
+        "the file lacks the lease of {count} ({}{more}): such a key never expires, so delete it \
+         after the restore if no program owns it",
+        named.join(", ")
+    ))
 }

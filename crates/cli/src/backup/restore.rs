@@ -40,7 +40,8 @@ pub(crate) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
         Input::Backup(file) => file,
         Input::Snapshot(content, written) => {
             for caveat in input::caveats(&content) {
-                let _ = writeln!(io::stderr(), "warning: {caveat}");
+                let warning = Text::line(format!("warning: {caveat}"));
+                let _ = io::stderr().write_all(warning.as_str().as_bytes());
             }
             Box::new(as_backup(*content, written, &client).await?)
         }

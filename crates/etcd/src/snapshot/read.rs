@@ -42,6 +42,8 @@ pub struct SnapshotContent {
     pub has_hash: bool,
     /// Whether etcd has demanded logins.
     pub has_auth: bool,
+    /// The keys whose lease is missing from the file. In `store` they have none, and never expire.
+    pub orphans: Vec<Vec<u8>>,
 }
 
 #[derive(Default)]
@@ -115,7 +117,7 @@ impl<F: Read + Seek> SnapshotFile<F> {
             SHA256_OUTPUT_LEN => check_hash(&mut file, length - hash_bytes, progress)?,
             _ => return Err(Damaged("it ends in the middle of a page")),
         }
-        found.detach_orphans();
+        let orphans = found.detach_orphans();
         let store = Store::of(found.revision, found.entries, &found.leases);
         let store = store.map_err(|_| Damaged("an entry or a lease has impossible numbers"))?;
         let auth = Auth::of(
@@ -131,6 +133,7 @@ impl<F: Read + Seek> SnapshotFile<F> {
             store: store.with_auth(auth),
             has_hash: hash_bytes > 0,
             has_auth: found.has_auth,
+            orphans,
         })
     }
 }
@@ -170,13 +173,17 @@ impl Found {
     }
 
     /// Etcd keeps a key whose lease is missing. So do we, but a store needs each lease to exist.
-    fn detach_orphans(&mut self) {
+    /// Returns these keys.
+    fn detach_orphans(&mut self) -> Vec<Vec<u8>> {
         let ids: BTreeSet<i64> = self.leases.iter().map(|lease| lease.id).collect();
-        for entry in self.entries.values_mut() {
-            if !ids.contains(&entry.lease) {
+        let mut orphans = Vec::new();
+        for (key, entry) in &mut self.entries {
+            if entry.lease != 0 && !ids.contains(&entry.lease) {
                 entry.lease = 0;
+                orphans.push(key.clone());
             }
         }
+        orphans
     }
 
     /// `place` is the revision, `_`, the number within the revision, and `t` for a deletion.

@@ -331,7 +331,10 @@ fn a_key_whose_lease_is_missing_stays_without_a_lease() {
     let entries = entries.map(|it| (it.key.clone(), it)).collect();
     let orphans = Store::of(source.revision(), entries, &[]).unwrap();
     assert!(orphans.lease_keys(7).next().is_some());
-    let restored = read(&pages_of(&orphans)).unwrap().store;
+    let content = read(&pages_of(&orphans)).unwrap();
+    assert_eq!(content.orphans.len(), orphans.lease_keys(7).count());
+    assert!(read(&pages_of(&source)).unwrap().orphans.is_empty());
+    let restored = content.store;
     assert_eq!(restored.lease_keys(7).count(), 0);
     let count = |store: &Store| store.newest(Keys::ALL).count();
     assert_eq!(count(&restored), count(&source));
