@@ -38,7 +38,9 @@ ETCD_ALONE = [ETCD[0], ETCD[2]]
 # A cluster of three voters, of which only ann is left.
 LOST_MANAGERS = [
     *KEY,
-    *((host, f"{NODE} --name {host} --data-dir old-data --expect 3") for host in ("ann", "bo", "cy")),
+    ("ann", "dui keys generate --managers --out managers.key && scp managers.key bo: && scp managers.key cy:"),
+    *((host, f"{NODE} --managers-key-file managers.key --name {host} --data-dir old-data --expect 3")
+      for host in ("ann", "bo", "cy")),
     ("ann", "(($(dui managers | grep -cw voter) == 2))"),
     ("bo", "^\\"),
     ("cy", "^\\"),

@@ -9,6 +9,7 @@ import json
 import subprocess
 import unittest
 
+from tests.harness import managers_key
 from tests.harness.story import PEER_PORT, Story, net, setUpModule  # noqa: F401
 
 
@@ -103,6 +104,34 @@ class Doctor(Story):
         forgotten = [line for node in cluster.live for line in node.lines
                      if line["event"] in ("member_failed", "member_forgotten", "member_left")]
         self.assertEqual(forgotten, [])
+
+    def test_a_worker_that_refuses_restored_managers_is_named(self) -> None:
+        (lost, spare, working), binary, backup = self.hosts(), self.stage.binary, self.stage.dir / "backup"
+        cluster, private = self.cluster([lost, spare, working], data=True), managers_key.generate(binary)
+        public = managers_key.public(binary, private)
+        texts = {"right": private, "other": managers_key.generate(binary), "public": public}
+        keys = {name: (managers_key.FLAG, managers_key.write(self.stage.dir / name, texts[name])) for name in texts}
+        manager = cluster.start("--expect", 1, *keys["right"], host=lost, role="manager")
+        worker = cluster.start(*keys["public"], host=working)
+        cluster.wait("both know the leader", cluster.leader, 60)
+        lost.sh(binary, "backup", backup)
+        self.finds(self.ask(lost))
+
+        def refusing() -> list[str]:
+            findings = self.ask(spare)["findings"]
+            return [it["subject"] for it in findings if it["code"] == "manager_refused"]
+
+        for number, flags in enumerate([(), keys["other"], keys["right"]]):
+            cluster.gone(manager)
+            manager.process.kill()
+            manager = cluster.start("--expect", 3, *flags, host=spare, role="manager")
+            cluster.wait("the manager listens", lambda manager=manager: manager.ready, 60)
+            if number == 0:
+                spare.sh(binary, "restore", backup)
+            if flags is not keys["right"]:
+                self.eventually("the doctor names the worker", lambda: refusing() == [worker.name], 60)
+        cluster.wait("the worker follows the restored cluster", cluster.leader, 60)
+        self.assertEqual(refusing(), [])
 
     def test_a_host_that_is_gone_is_unreachable(self):
         hosts = self.hosts()

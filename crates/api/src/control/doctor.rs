@@ -13,6 +13,7 @@ use utoipa::IntoParams;
 
 use crate::access::openness;
 use crate::app::App;
+use crate::control::managers_keys;
 use crate::exchange::answer::Json;
 use crate::exchange::ask::{ask, ask_within};
 use crate::exchange::extract::Query;
@@ -54,10 +55,11 @@ pub(crate) async fn doctor(
 ) -> Result<Json<Diagnosis>, Refusal> {
     let places = places(query.join.as_deref().unwrap_or_default())?;
     let examining = ask_within(TIMEOUT, app.handle().examine(&places));
-    let (found, open) = tokio::join!(examining, openness::findings(&app));
+    let (open, refused) = (openness::findings(&app), managers_keys::findings(&app));
+    let (found, open, refused) = tokio::join!(examining, open, refused);
     let mut found = diagnosis(&found?);
-    found.healthy &= open.is_empty();
-    found.findings.extend(open);
+    found.findings.extend(refused.into_iter().chain(open));
+    found.healthy = found.findings.is_empty();
     let health = ask(app.handle().cluster_health()).await?;
     Ok(Json(with_health(found, health.conditions)))
 }

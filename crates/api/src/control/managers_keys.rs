@@ -1,15 +1,21 @@
 //! Managers' keys: which steps of an adoption or a rotation are safe.
 //!
 //! A member that does not answer might have any keys, so no step is safe that could cut it off.
+//! The same answers tell the doctor which members refuse a manager.
 
 use std::collections::BTreeMap;
 
-use dui_client::{ManagersKeyList, ManagersKeyUse, MemberManagersKeys, MemberState, Role};
+use dui_client::{Finding, ManagersKeyList, ManagersKeyUse, MemberManagersKeys, MemberState, Role};
 use dui_node::{Handle, core};
 
+use crate::app::App;
 use crate::control::convert;
 use crate::exchange::ask::ask;
 use crate::exchange::refusal::Refusal;
+use crate::queries::live;
+
+/// How many members one finding names.
+const NAMES_MAX: usize = 5;
 
 /// Asks the live members for their managers' keys. Returns `None` if this node has none.
 pub(super) async fn survey(
@@ -39,6 +45,47 @@ pub(super) async fn survey(
         }
     });
     Ok(Some(judge(members.collect())))
+}
+
+/// Finds the live members that demand a proof which a live manager cannot give. Such a member still
+/// answers probes and queries, so nothing else shows the manager that it is refused.
+pub(super) async fn findings(app: &App) -> Vec<Finding> {
+    let members = live(app).await.unwrap_or_default();
+    let ids = members.iter().map(|it| it.id).collect();
+    let told = app.handle().member_managers_keys(ids).await;
+    let told = told.unwrap_or_default();
+    let told: BTreeMap<_, _> = told.iter().map(|it| (it.id, it)).collect();
+    let answered = || {
+        let members = members.iter();
+        members.filter_map(|it| Some((it, *told.get(&it.id)?)))
+    };
+    let managers = answered().filter(|(it, _)| it.role == core::Role::Manager);
+    let findings = managers.filter_map(|(manager, own)| {
+        let refusing = answered()
+            .filter(|(_, it)| it.demands && own.signs.is_none_or(|key| !it.keys.contains(&key)));
+        let names: Vec<String> = refusing.map(|(it, _)| it.name.to_string()).collect();
+        let mut subject = names.chunks(NAMES_MAX).next()?.join(", ");
+        if names.len() > NAMES_MAX {
+            subject += &format!(" and {} more", names.len() - NAMES_MAX);
+        }
+        let name = &manager.name;
+        let lack = match own.signs {
+            Some(key) => format!("signs with the key {key}, which is missing there"),
+            None => "has no private half of that key".into(),
+        };
+        Some(Finding {
+            code: "manager_refused".into(),
+            subject,
+            detail: format!(
+                "the proof of the managers' key is demanded there, but the manager {name} {lack}"
+            ),
+            remedy: format!(
+                "start {name} with the cluster's --managers-key-file. If the key has changed, give \
+                 every node the current file; \"dui keys\" compares them"
+            ),
+        })
+    });
+    findings.collect()
 }
 
 fn judge(members: Vec<MemberManagersKeys>) -> ManagersKeyList {
