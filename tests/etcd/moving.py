@@ -354,6 +354,13 @@ class Moving(unittest.TestCase):
             self.assertNotIn("\x1b", told)
         self.assertEqual([entry.get("lease") for entry in entries("127.0.0.1:7777")], [None, None, "7"])
 
+    def test_a_migration_into_a_small_quota_names_the_setting(self) -> None:
+        etcd, dui = self.etcd(peers.etcd()), Flagged(self.stage, 1, "--quota-bytes", "2MiB")
+        for key in "abc":
+            stores.call(etcd, "kv/put", {"key": coded(key), "value": coded("x" * 10**6)})
+        done = run(self.stage.binary, "migrate", "etcd", etcd, "--addr", dui.places[dui.leader()])
+        self.assertEqual((done.returncode, "--quota-bytes" in done.stderr), (1, True), done.stderr)
+
     def test_a_migration_spares_the_locks_of_dui_and_renews_the_leases_that_etcd_has_already(self):
         etcd, dui = self.etcd(peers.etcd()), Flagged(self.stage, 1)
         dui.leader()

@@ -55,6 +55,24 @@ class Space(Story):
             results = pool.map(lambda key: self.put(key, size), keys)
             return [key for key, is_stored in zip(keys, results, strict=True) if is_stored]
 
+    def backup(self, keys: list[str]) -> pathlib.Path:
+        """A backup of a cluster that has written 1 MB to each of these keys."""
+        self.managers([LARGE])
+        self.assertTrue(all(self.put(key, 1_000_000) for key in keys))
+        self.dui("backup", self.stage.dir / "backup")
+        return self.stage.dir / "backup"
+
+    def restore(self, file: pathlib.Path, size: int, *flags: str) -> subprocess.CompletedProcess[str]:
+        """Replaces the only manager by a new one with a disk of this size, and restores there."""
+        host = self.nodes[0].host
+        self.nodes[0].process.kill()
+        mount = f'mount -t tmpfs -o size={size},mode=700 none {self.data} && exec "$0" "$@"'
+        cluster = self.cluster([host], wrap=lambda argv: ["/usr/bin/unshare", "--mount", "sh", "-c", mount, *argv])
+        self.nodes = [cluster.start("--data-dir", self.data, "--expect", 3, *flags, role="manager")]
+        cluster.wait("the manager listens", lambda: self.nodes[0].ready, PATIENCE)
+        argv = host.inside(self.stage.binary, "restore", file)
+        return subprocess.run(list(map(str, argv)), capture_output=True, text=True, timeout=PATIENCE, check=False)
+
     def has_alarm(self):
         return "NOSPACE" in json.dumps(self.nodes[0].post("/v3/maintenance/alarm", b"{}"))
 
@@ -123,6 +141,26 @@ class Space(Story):
         for number in range(150):
             self.assertTrue(self.put("hot", 100 * KIB), number)
         self.assertEqual(len(self.put_at_once(["hot"] * 50, MIB)), 50)
+
+    def test_a_restore_that_does_not_fit_is_refused_with_the_sizes_and_the_setting(self) -> None:
+        file = self.backup(["a", "b", "c", "d"])
+        for size, quota, words in (
+            (LARGE, "2MiB", r"have 3\.8 MiB .* quota .* 2\.0 MiB .* --quota-bytes"),
+            (16 * MIB, "2GiB", r"have 3\.8 MiB .* need 22\.9 MiB .* --data-dir has 1\d\.\d MiB"),
+        ):
+            done = self.restore(file, size, "--quota-bytes", quota)
+            self.assertEqual(done.returncode, 1, done.stdout)
+            self.assertRegex(" ".join(done.stderr.split()), words)
+            self.assertEqual(list(self.disk(self.nodes[0]).glob("raft/*")), [])
+            self.assertIsNone(self.nodes[0].get("/v1/leader")["cluster_id"])
+        self.assertEqual(self.restore(file, SMALL, "--quota-bytes", "5MiB").stderr, "")
+        self.assertTrue(self.put("new", 10))
+
+    def test_the_history_in_a_backup_needs_no_room(self) -> None:
+        file = self.backup(["a"] * 4)
+        for compaction in ((), ("--compaction", "off")):
+            self.assertEqual(self.restore(file, SMALL, "--quota-bytes", "2MiB", *compaction).stderr, "")
+            self.assertTrue(self.put("new", 10))
 
 
 if __name__ == "__main__":

@@ -20,6 +20,8 @@ const REPEAT_MAX: Duration = Duration::from_secs(10);
 const EXPIRED: i32 = 16;
 /// Etcd refuses a token with this text if users or roles have changed since the login.
 const OUTDATED: &str = "etcdserver: revision of auth store is old";
+/// Etcd and dui refuse a write with this text if their quota is reached.
+const FULL: &str = "etcdserver: mvcc: database space exceeded";
 
 /// A user of etcd.
 pub(super) struct Login {
@@ -80,6 +82,13 @@ impl Gateway {
             match client.gateway(method, request).await {
                 // If the store is unreachable, the address is most likely wrong.
                 Err(error @ Error::Unreachable { .. }) => return Err(error),
+                Err(Error::Etcd { address, code, why }) if why == FULL => {
+                    let why = format!(
+                        "{why}: raise its quota (--quota-bytes in dui, --quota-backend-bytes in \
+                         etcd), and run the command again"
+                    );
+                    return Err(Error::Etcd { address, code, why });
+                }
                 answer if began.elapsed() >= REPEAT_MAX => return answer,
                 Err(Error::Etcd { code, why, .. })
                     if self.login.is_some() && (code == EXPIRED || why == OUTDATED) =>

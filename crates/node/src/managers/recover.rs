@@ -6,10 +6,14 @@
 
 use std::time::Duration;
 
+use dui_disk::{Directory, Disk};
+use dui_kv::Store;
 use dui_managers::backup::Backup;
 use dui_managers::ids::ClusterId;
 use dui_managers::manager::{NewCluster, NotDone, Order, Reply};
 use dui_managers::rpc::{Request, Response};
+use dui_raft::space::disk_bytes_for;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use super::state::{LeaderState, ManagerRequest};
@@ -81,8 +85,14 @@ impl Handle {
     ///
     /// # Errors
     /// The same as for [`Self::recover_quorum`], and `bad_backup` if the cluster name in
-    /// the backup differs from this node's cluster name.
+    /// the backup differs from this node's cluster name, or if its consistent entries do not fit
+    /// into this node's quota or disk. To restore under another name, set [`Backup::name`].
     pub async fn restore(&self, backup: Backup) -> Result<Recovered, NotDone> {
+        self.may_restore().await?;
+        let store = backup.state.kv();
+        // A restore compacts the history.
+        self.require_room(store.used_bytes() - store.history_bytes())
+            .await?;
         let order = Order::Restore(Box::new(backup));
         let new_cluster = self.order(order, new_cluster).await??;
         self.leads(new_cluster).await
@@ -165,6 +175,40 @@ impl Handle {
         }
     }
 
+    /// Refuses consistent entries of this size if the new cluster would be full from its start.
+    async fn require_room(&self, bytes: u64) -> Result<(), NotDone> {
+        let refused = |limit: String| {
+            let why = format!(
+                "nothing is restored, because the consistent entries of this file have {}, and \
+                 {limit}",
+                size(bytes)
+            );
+            Err(NotDone::new("bad_backup", why))
+        };
+        let quota_bytes = match self.kit.options.quota_bytes {
+            0 => Store::default().quota_bytes(),
+            bytes => bytes,
+        };
+        if bytes > quota_bytes {
+            return refused(format!(
+                "the quota of this manager is {}: start every manager with a higher --quota-bytes",
+                size(quota_bytes)
+            ));
+        }
+        let dir = self.kit.data_dir.clone();
+        // If the disk does not tell its size, the restore may well succeed. So it is tried.
+        let free = spawn_blocking(move || Directory::new(&dir?).free_bytes().ok()).await;
+        match free {
+            Ok(Some(free)) if free < disk_bytes_for(bytes) => refused(format!(
+                "need {} for their log and snapshots, but the disk of --data-dir has {} free: \
+                 enlarge it, or remove other files from it",
+                size(disk_bytes_for(bytes)),
+                size(free)
+            )),
+            _ => Ok(()),
+        }
+    }
+
     /// Waits until this manager leads the new cluster.
     async fn leads(&self, new_cluster: NewCluster) -> Result<Recovered, NotDone> {
         let NewCluster {
@@ -211,6 +255,11 @@ impl Handle {
         let reply = self.managers.request(ManagerRequest::Order(order)).await;
         reply.and_then(reported).ok_or_else(stopped)
     }
+}
+
+fn size(bytes: u64) -> String {
+    let mib = bytes as f64 / f64::from(1 << 20);
+    format!("{mib:.1} MiB ({bytes} bytes)")
 }
 
 fn stopped() -> NotDone {
