@@ -7,6 +7,7 @@ import concurrent.futures
 import shutil
 import unittest
 
+from tests.harness import managers_key, net
 from tests.robustness import damage, nested, repair, snapshots
 from tests.robustness.fleet import eventually
 from tests.robustness.story import Story
@@ -137,6 +138,51 @@ class Clients(Puts):
         with concurrent.futures.ThreadPoolExecutor(len(asked)) as pool:
             for done in pool.map(lambda words: fleet.dui(last, *words), asked):
                 self.assertEqual((done.returncode, "leader" in done.stderr), (1, True), done)
+
+
+class Drills(Story):
+    def test_a_copy_under_another_name_stays_apart_and_its_backup_leads_back(self) -> None:
+        for has_key in (False, True):
+            with self.subTest(has_key=has_key):
+                self.rehearse(has_key)
+
+    def rehearse(self, has_key: bool) -> None:
+        """The copy has the keys of the original, and is even told its address."""
+        fleet = self.fleet(2)
+        (home, spare), stage, flags = fleet.hosts, fleet.show, []
+        if has_key:
+            file = managers_key.write(stage.dir / "managers.key", managers_key.generate(stage.binary))
+            flags = [managers_key.FLAG, file]
+
+        def start(host: net.Host, slot: int, *more: object) -> net.HostNode:
+            node = fleet.cluster.start(*flags, *more, host=host, slot=slot, role="manager")
+            fleet.cluster.wait("the manager listens", lambda: node.ready, 60)
+            return node
+
+        def value(host: net.Host) -> str:
+            return fleet.get(host, "/v1/consistent/k")["value"]
+
+        original = start(home, 1, "--expect", 1)
+        fleet.put(home, "k", b"yesterday")
+        fleet.succeed(home, "backup", stage.dir / "backup")
+        fleet.put(home, "k", b"today")
+        before = original.get("/v1/leader")["cluster_id"]
+        start(spare, 2, "--expect", 3, "--cluster", "drill", "--join", original.peer)
+        self.assertRegex(fleet.dui(spare, "restore", stage.dir / "backup").stderr, r"'drill'.* --rename to make")
+        fleet.succeed(spare, "restore", stage.dir / "backup", "--rename")
+        self.assertEqual(value(spare), "yesterday")
+        fleet.put(spare, "k", b"rehearsed")
+        self.assertIn("other_cluster", fleet.dui(spare, "doctor").stdout)
+        self.assertEqual((value(home), original.get("/v1/leader")["cluster_id"]), ("today", before))
+        self.assertEqual(len(original.get("/v1/members")["members"]), 1)
+
+        fleet.succeed(spare, "backup", stage.dir / "copy")
+        self.assertIn("of cluster drill", fleet.dui(spare, "backup", "--verify", stage.dir / "copy").stdout)
+        fleet.crash(home)
+        start(home, 3, "--expect", 3)
+        self.assertIn("--rename", fleet.dui(home, "restore", stage.dir / "copy").stderr)
+        fleet.succeed(home, "restore", stage.dir / "copy", "--rename")
+        self.assertEqual(value(home), "rehearsed")
 
 
 class NestedTransactions(Puts):

@@ -576,6 +576,10 @@ pub(crate) struct RestoreArgs {
     /// revisions than a restore gives, such as those with 16 digits.
     #[arg(long, value_name = "REVISION")]
     pub(crate) min_revision: Option<u64>,
+    /// Accepts a backup of a cluster with another name. The copy gets the name in the node's
+    /// --cluster, so it never meets the original.
+    #[arg(long)]
+    pub(crate) rename: bool,
     /// Prints JSON, in the form of the HTTP API.
     #[arg(long)]
     pub(crate) json: bool,

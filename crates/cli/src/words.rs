@@ -7,6 +7,7 @@
 const WORDS: &[(&str, &str)] = &[
     (" (GET /v1/members)", ""),
     (" (force=true)", ""),
+    (" (rename=true)", ""),
     ("or use force if", "or use --force if"),
     (
         ", or combine many operations in one request (POST /v1/batch)",
@@ -69,7 +70,8 @@ mod tests {
     #[test]
     fn a_node_still_uses_each_phrase() {
         let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        let code = ["api", "node", "core"].map(|name| sources(&crates.join(name).join("src")));
+        let names = ["api", "node", "core", "managers"];
+        let code = names.map(|name| sources(&crates.join(name).join("src")));
         for (phrase, _) in WORDS {
             assert!(code.iter().any(|code| code.contains(phrase)), "{phrase}");
         }

@@ -238,8 +238,32 @@ impl Client {
         file: impl Read + Send + 'static,
         revision: Option<u64>,
     ) -> Result<RecoveredCluster, Error> {
+        self.upload_backup(file, revision, false).await
+    }
+
+    /// The same as [`restore_above`](Self::restore_above), but the backup may come from a cluster
+    /// with another name. The new cluster has the name of the node's cluster. Nodes of older
+    /// releases refuse such a backup.
+    pub async fn restore_renamed(
+        &self,
+        file: impl Read + Send + 'static,
+        revision: Option<u64>,
+    ) -> Result<RecoveredCluster, Error> {
+        self.upload_backup(file, revision, true).await
+    }
+
+    async fn upload_backup(
+        &self,
+        file: impl Read + Send + 'static,
+        revision: Option<u64>,
+        renames: bool,
+    ) -> Result<RecoveredCluster, Error> {
         let revision = revision.map(|it| it.to_string());
-        let path = query("/v1/restore", &[("min_revision", revision.as_deref())]);
+        let parameters = [
+            ("min_revision", revision.as_deref()),
+            ("rename", renames.then_some("true")),
+        ];
+        let path = query("/v1/restore", &parameters);
         let call = Call::new(Method::PUT, path).with(CONTENT_TYPE, "application/octet-stream");
         let address = self.address().to_owned();
         let (upload, sent) = Upload::of(file);

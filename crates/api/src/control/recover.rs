@@ -90,6 +90,10 @@ pub(crate) struct RestoreQuery {
     /// A revision that clients may have seen. The new cluster begins above it.
     #[param(value_type = Option<u64>)]
     min_revision: Option<String>,
+    /// If `true`, the backup may come from a cluster with another name. The new cluster has the
+    /// name of this node's cluster, so it never meets the original.
+    #[param(value_type = Option<bool>)]
+    rename: Option<String>,
 }
 
 /// The result of a recovery request. Each kind of recovery has its own form of result.
@@ -230,7 +234,7 @@ pub(crate) async fn backup(
 /// Create a cluster from a backup.
 ///
 /// The node must be a manager that belongs to no cluster. This manager creates the cluster alone,
-/// and other managers can join later.
+/// and other managers can join later. The consistent entries must fit into its quota.
 ///
 /// Fencing tokens are revisions, and must never decrease. The old cluster may have gone on after
 /// the backup, and the backup may have been restored before. So the first revision of the new
@@ -259,6 +263,7 @@ pub(crate) async fn restore(
         let detail = format!("min_revision: expected a number up to {ADOPTED_REVISION_MAX}");
         Refusal::new(Code::BadParameter, detail)
     })?;
+    let renames = switch("rename", query.rename.as_deref())?;
     let permit = Permit::new(&app, client);
     let turn = timeout(TURN_TIMEOUT, app.restoring().acquire()).await;
     let _turn = turn.map_err(|_| {
@@ -304,6 +309,10 @@ pub(crate) async fn restore(
         return Err(Refusal::new(Code::BadBackup, detail));
     }
     let mut backup = decoded.map_err(|bad| Refusal::new(Code::BadBackup, bad.to_string()))?;
+    if renames {
+        // Only the head of a backup has the name. The state has none.
+        backup.name = ask(app.handle().this()).await?.cluster;
+    }
     let revision_before = backup.state.revision();
     backup.state = backup.state.having_reached(least);
     let limit = TIMEOUT + Duration::from_secs(bytes / STORED_BYTES);

@@ -48,7 +48,10 @@ pub(crate) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     };
     let progress = Arc::new(Mutex::new((Title::default(), Bar::new())));
     let file = Watched(file, progress.clone());
-    let cluster = client.restore_above(file, args.min_revision).await;
+    let cluster = match args.rename {
+        true => client.restore_renamed(file, args.min_revision).await,
+        false => client.restore_above(file, args.min_revision).await,
+    };
     let entries_revision_before = {
         let (title, bar) = &*progress.lock().unwrap_or_else(PoisonError::into_inner);
         bar.clear();

@@ -393,7 +393,8 @@ impl Manager {
         if backup.name != self.setup.cluster {
             let why = format!(
                 "this is a backup of cluster '{}', and this node belongs to '{}': restore it on a \
-                 node that is started with --cluster {}",
+                 node that is started with --cluster {}, or pass --rename (rename=true) to make a \
+                 copy under this node's name",
                 backup.name, self.setup.cluster, backup.name
             );
             return Err(NotDone::new("bad_backup", why));
