@@ -5,6 +5,7 @@
 //! number of seeds.
 
 use super::range;
+use super::theme::Theme;
 use super::trial::{Mistake, play};
 
 const SEEDS: std::ops::Range<u64> = 0..12;
@@ -52,13 +53,17 @@ fn two_runs_with_one_seed_are_the_same() {
 /// Checks that the injected bug `name` violates one of `rules` for some seed. Without the bug, the
 /// same seed must violate no rule.
 fn is_found(name: &str, rules: &[&str]) {
+    is_found_among(0..MISTAKE_SEEDS, name, rules);
+}
+
+fn is_found_among(mut seeds: impl Iterator<Item = u64>, name: &str, rules: &[&str]) {
     let mistake = Mistake::ALL.into_iter().find(|one| one.name() == name);
     assert!(mistake.is_some(), "{name}");
     let breaks = |seed: &u64| {
         let broken = play(*seed, mistake).broken;
         broken.iter().any(|broken| rules.contains(&broken.rule))
     };
-    let seed = (0..MISTAKE_SEEDS).find(breaks);
+    let seed = seeds.find(breaks);
     let seed = seed.unwrap_or_else(|| panic!("{name} breaks none of {rules:?}"));
     let innocent = play(seed, None).broken;
     assert!(innocent.is_empty(), "seed {seed}: {innocent:?}");
@@ -131,5 +136,7 @@ fn a_full_store_that_refuses_deletions_is_found() {
 
 #[test]
 fn a_wrong_copy_that_spreads_is_found() {
-    is_found("unchecked-snapshot", &["repairs"]);
+    // Only these trials corrupt a copy.
+    let seeds = (0..MISTAKE_SEEDS).filter(|seed| Theme::of(*seed) == Theme::Rolling);
+    is_found_among(seeds, "unchecked-snapshot", &["repairs"]);
 }
