@@ -6,6 +6,7 @@ python3 -m tests.robustness.copies [-k WORD]
 import itertools
 import json
 import shutil
+import signal
 import unittest
 
 from tests.harness import lab, managers_key, net
@@ -14,6 +15,8 @@ from tests.robustness.fleet import Fleet, binary, eventually, name, require
 from tests.robustness.story import Story
 
 CONFIG_ERROR = 78
+# For how long a successor is paused. An ordinary handover gives up after 2 s.
+SLOW_S = 3
 
 
 class Plain(Story):
@@ -35,7 +38,8 @@ class Plain(Story):
             role = argv.index("--role") + 1
             if any(name(host) in argv for host in self.spares):
                 argv = [*argv[:role], "manager", *argv[role + 1 :], "--expect", 3]
-            return [*argv, managers_key.FLAG, keys[argv[role]]] if self.has_managers_key else argv
+            protection = [managers_key.FLAG, keys[argv[role]], "--forwarded-role", "write"]
+            return [*argv, *protection] if self.has_managers_key else argv
 
         self.nodes = Fleet(stage, hosts, wrap=wrap)
         for host in hosts[:4]:
@@ -49,6 +53,11 @@ class Plain(Story):
 
     def conditions(self, host):
         return {it["name"]: it for it in self.nodes.get(host, "/v1/health")["conditions"]}
+
+    def comparison(self, host):
+        """The condition `two_clusters` of this node itself, once it has the answers of both clusters."""
+        found = self.conditions(host).get("two_clusters")
+        return found and found["node"] == name(host) and "newer data" in found["cause"] and found
 
     def value(self, host):
         return self.nodes.get(host, "/v1/consistent/k")["value"]
@@ -94,12 +103,7 @@ class Plain(Story):
         copy = self.restore(spare, file)
         spare.plug()
         for host in [*self.managers, self.worker, spare]:
-            found = eventually(
-                f"{name(host)} itself reports two clusters",
-                lambda host=host: (it := self.conditions(host).get("two_clusters", {})).get("node") == name(host)
-                and "newer data" in it["cause"]
-                and it,
-            )
+            found = eventually(f"{name(host)} compares the clusters", lambda host=host: self.comparison(host))
             self.assertEqual(found["severity"], "critical")
             self.assertIn(f"{copy} began as a copy of {original}", found["cause"])
             self.assertIn(f"{original} has the newer data", found["cause"])
@@ -237,19 +241,39 @@ class WithManagersKey(Plain):
 
 
 class Loopback(Story):
-    def test_an_automatic_recovery_reports_no_other_cluster(self):
+    """Managers without data directories on one machine."""
+
+    def managers(self, count):
         lab.enter_namespace()
-        stage = lab.Stage("copies", binary())
-        self.stages.append(stage)
-        cluster = lab.Cluster(stage)
-        nodes = [cluster.start(role="manager") for _ in range(5)]
+        self.stages.append(lab.Stage("copies", binary()))
+        cluster = lab.Cluster(self.stages[-1])
+        for _ in range(count):
+            cluster.start(role="manager")
         cluster.wait_all_see_all(60)
+        eventually("k is written", lambda: cluster.all[0].put("/v1/consistent/k", b"1"))
+        return cluster, cluster.all
+
+    def test_the_only_voter_waits_for_a_successor_that_is_slow(self):
+        cluster, nodes = self.managers(2)
+        leader = cluster.wait("both know the leader", cluster.leader, 60)
+        voter, heir = sorted(nodes, key=lambda node: node.id != nodes[0].get("/v1/leader")["id"])
+        before = heir.get("/v1/leader")["cluster_id"]
+        eventually("both are in a view", lambda: len(voter.get("/v1/views")["members"]) == 2)
+        heir.process.signal(signal.SIGSTOP)
+        voter.process.signal(signal.SIGTERM)
+        self.assertIsNone(voter.process.wait(SLOW_S), f"{leader} has left with the data")
+        heir.process.signal(signal.SIGCONT)
+        self.assertEqual(voter.process.wait(30), 0)
+        self.assertEqual(eventually("the heir serves", lambda: heir.get("/v1/consistent/k"))["value"], "1")
+        self.assertEqual(heir.get("/v1/leader")["cluster_id"], before)
+
+    def test_an_automatic_recovery_reports_no_other_cluster(self):
+        cluster, nodes = self.managers(5)
 
         def voters(node):
             return [it for it in node.get("/v1/managers")["managers"] if it["part"] in ("leader", "voter")]
 
         eventually("five vote", lambda: all(len(voters(node)) == 5 for node in nodes))
-        eventually("k is written", lambda: nodes[0].put("/v1/consistent/k", b"1"))
         before = nodes[0].get("/v1/leader")["cluster_id"]
         for node in nodes[:3]:
             cluster.gone(node)

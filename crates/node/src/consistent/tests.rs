@@ -127,8 +127,10 @@ async fn a_manager_that_reads_its_state_learns_of_a_leader_from_the_news() {
     };
     let node = Node::start(options).await.unwrap();
     let (handle, replica) = (node.handle(), replica());
+    handle.consistent().leader(PATIENCE).await.unwrap();
+    let cluster = handle.group().unwrap().cluster;
     tokio::select! {
-        never = follow_news(&replica, &handle.core, &handle.history) => match never {},
+        never = follow_news(&replica, cluster, &handle.core, &handle.history) => match never {},
         place = timeout(PATIENCE, replica.leader(None)) => {
             assert!(matches!(place, Ok(Place::There(_))), "{place:?}");
         }
