@@ -16,7 +16,6 @@
 //! two would meet. So they wait a moment before they believe that a live manager has restarted at
 //! another address, and pass its new record to the old address.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rand_chacha::ChaCha12Rng;
@@ -25,7 +24,7 @@ use super::Membership;
 use super::act::{Act, Heard};
 use super::probe::Reason;
 use super::rumors::made_up;
-use crate::clock::{Mono, Now};
+use crate::clock::Now;
 use crate::id::NodeId;
 use crate::types::{Event, Fatal, MemberState, Role};
 use crate::wire::MemberInfo;
@@ -33,46 +32,18 @@ use crate::wire::MemberInfo;
 /// How long a live manager has to contradict a record that puts it at another address.
 const CONTRADICTION_MAX: Duration = Duration::from_millis(250);
 
-/// What a node knows about processes that may be clones.
-#[derive(Debug)]
-pub(super) struct Clones {
-    /// When this process started, or woke from a long suspension, in ms of the wall clock.
-    pub(super) since_ms: u64,
-    /// A process at another address that seems to have this node's id, while it is probed.
-    pub(super) rival: Option<MemberInfo>,
-    /// The time that the latest ack from this node's own id has named.
-    rival_since_ms: Option<u64>,
-    /// New records of live managers, and when each one takes effect.
-    held: BTreeMap<NodeId, (Mono, MemberInfo)>,
-}
-
-impl Clones {
-    pub(super) fn new(since_ms: u64) -> Self {
-        Self {
-            since_ms,
-            rival: None,
-            rival_since_ms: None,
-            held: BTreeMap::new(),
-        }
-    }
-
-    pub(super) fn deadline(&self) -> Option<Mono> {
-        self.held.values().map(|(at, _)| *at).min()
-    }
-}
-
 impl Membership {
     // --- our own id ---
 
     /// What this node's ack to its own id has in place of the wall clock.
     pub(crate) fn since_ms(&self) -> u64 {
-        self.clones.since_ms
+        self.rivals.since_ms
     }
 
     /// Notes the time in an ack from this node's own id. An older release sends none, or its
     /// present time. It then counts as the later process.
     pub(crate) fn hear_since(&mut self, since_ms: Option<u64>) {
-        self.clones.rival_since_ms = since_ms;
+        self.rivals.rival_since_ms = since_ms;
     }
 
     /// Handles a member record that has this node's id. The record may date from before a restart,
@@ -95,7 +66,7 @@ impl Membership {
             // clock, so it is usually higher than the record's incarnation.
             self.overtake(now, &info);
         } else if !self.detector.is_probing(Reason::OwnId) {
-            let address = self.clones.rival.insert(info).address;
+            let address = self.rivals.rival.insert(info).address;
             self.start_probe(now, Reason::OwnId, address, rng);
         }
         Heard::Old
@@ -103,7 +74,7 @@ impl Membership {
 
     /// Handles the end of the probe of a rival. `from` has answered it, if anybody has.
     pub(super) fn meet_rival(&mut self, now: Now, from: Option<NodeId>) {
-        let Some(rival) = self.clones.rival.take() else {
+        let Some(rival) = self.rivals.rival.take() else {
             return;
         };
         let mine = self.myself();
@@ -111,8 +82,8 @@ impl Membership {
             // The record comes from an earlier run of this node.
             return self.overtake(now, &rival);
         }
-        let rival_since_ms = self.clones.rival_since_ms.unwrap_or(u64::MAX);
-        if (self.clones.since_ms, mine.run) < (rival_since_ms, rival.run) {
+        let rival_since_ms = self.rivals.rival_since_ms.unwrap_or(u64::MAX);
+        if (self.rivals.since_ms, mine.run) < (rival_since_ms, rival.run) {
             self.overtake(now, &rival);
         } else if mine.incarnation < rival.incarnation {
             let (id, other) = (mine.id, rival.address);
@@ -140,24 +111,24 @@ impl Membership {
             return None;
         }
         // Further records do not prolong the wait.
-        let at = match self.clones.held.get(&info.id) {
+        let at = match self.rivals.held.get(&info.id) {
             Some((at, _)) if *at <= now.mono => return None,
             Some((_, held)) if held.incarnation >= info.incarnation => return Some(Heard::Old),
             Some((at, _)) => *at,
             None => now.mono + CONTRADICTION_MAX,
         };
-        self.clones.held.insert(info.id, (at, info.clone()));
+        self.rivals.held.insert(info.id, (at, info.clone()));
         self.acts.push_back(Act::Warn(info.clone()));
         Some(Heard::News)
     }
 
     /// Applies the records whose wait is over. A contradiction has made such a record old.
     pub(super) fn release_held(&mut self, now: Now, rng: &mut ChaCha12Rng) {
-        let due = self.clones.held.values().filter(|(at, _)| *at <= now.mono);
+        let due = self.rivals.held.values().filter(|(at, _)| *at <= now.mono);
         for info in due.map(|(_, info)| info.clone()).collect::<Vec<_>>() {
             let id = info.id;
             self.hear_alive(now, info, rng);
-            self.clones.held.remove(&id);
+            self.rivals.held.remove(&id);
         }
     }
 }

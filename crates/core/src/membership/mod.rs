@@ -27,6 +27,7 @@ mod hearsay;
 mod probe;
 mod reaper;
 mod retired;
+mod rivals;
 mod rumors;
 mod schedule;
 mod story;
@@ -48,7 +49,6 @@ use crate::types::{Event, ForgetError, ForgetReason, Histogram, Member, MemberSt
 use crate::wire::{MemberInfo, MemberRecord, Subject};
 pub(crate) use act::{Act, Cause, Heard};
 use claims::Claims;
-use clones::Clones;
 use crashes::Crashes;
 use damping::Damping;
 use entry::Entry;
@@ -56,6 +56,7 @@ use failure_detector::FailureDetector;
 pub(crate) use forgotten::Forgotten;
 use reaper::Reaper;
 use retired::Retired;
+use rivals::Rivals;
 use suspects::Suspects;
 pub(crate) use table::{Change, Table};
 
@@ -77,7 +78,7 @@ pub(crate) struct Membership {
     crashes: Crashes,
     damping: Damping,
     claims: Claims,
-    clones: Clones,
+    rivals: Rivals,
     reaper: Reaper,
     leaving: bool,
     acts: VecDeque<Act>,
@@ -108,7 +109,7 @@ impl Membership {
             crashes: Crashes::new(tuning.witnesses),
             damping: Damping::default(),
             claims: Claims::default(),
-            clones: Clones::new(me.incarnation.0),
+            rivals: Rivals::new(me.incarnation.0),
             reaper: Reaper::new(now.mono),
             leaving: false,
             acts: VecDeque::new(),
@@ -297,7 +298,7 @@ impl Membership {
         }
         self.detector.thaw(now.mono);
         self.crashes.close_all();
-        self.clones.rival = None;
+        self.rivals.rival = None;
         self.suspects.be_quiet(now.mono);
         self.suspects.postpone(gap);
         // Announce a higher incarnation only if the pause was long enough for a suspicion to
@@ -308,7 +309,7 @@ impl Membership {
             let mine = self.myself().incarnation;
             self.raise_incarnation(now, mine);
             // A copy of this node may have taken its place, and have the newer data by now.
-            self.clones.since_ms = self.clones.since_ms.max(now.wall_ms);
+            self.rivals.since_ms = self.rivals.since_ms.max(now.wall_ms);
         }
     }
 
@@ -353,7 +354,7 @@ impl Membership {
         }
         for (at, why) in [
             (Some(self.detector.deadline()), Timer::Probe),
-            (self.clones.deadline(), Timer::Probe),
+            (self.rivals.deadline(), Timer::Probe),
             (self.suspects.deadline(), Timer::Suspicion),
             (self.crashes.deadline(), Timer::Confirmation),
         ] {

@@ -1,0 +1,35 @@
+//! Rivals: the processes that claim the id of this node, or of a live manager.
+
+use std::collections::BTreeMap;
+
+use crate::clock::Mono;
+use crate::id::NodeId;
+use crate::wire::MemberInfo;
+
+/// What a node knows about processes that may be clones.
+#[derive(Debug)]
+pub(super) struct Rivals {
+    /// When this process started, or woke from a long suspension, in ms of the wall clock.
+    pub(super) since_ms: u64,
+    /// A process at another address that seems to have this node's id, while it is probed.
+    pub(super) rival: Option<MemberInfo>,
+    /// The time that the latest ack from this node's own id has named.
+    pub(super) rival_since_ms: Option<u64>,
+    /// New records of live managers, and when each one takes effect.
+    pub(super) held: BTreeMap<NodeId, (Mono, MemberInfo)>,
+}
+
+impl Rivals {
+    pub(super) fn new(since_ms: u64) -> Self {
+        Self {
+            since_ms,
+            rival: None,
+            rival_since_ms: None,
+            held: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn deadline(&self) -> Option<Mono> {
+        self.held.values().map(|(at, _)| *at).min()
+    }
+}
