@@ -34,6 +34,8 @@ pub(crate) enum Bug {
     ResetsForAnyCopy,
     /// A leader only overrules news that is ahead of its log.
     IgnoresRewind,
+    /// A leader takes news that is ahead for a rewind, however long it has been running.
+    BelievesClones,
     /// A leader whose log has gone back in time leaves the revision of the entries as it is.
     RaisesOnlyItsToken,
     /// A manager that was removed from the voters believes its log, which lacks the removal.

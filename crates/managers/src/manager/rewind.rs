@@ -59,7 +59,8 @@ impl Manager {
         let counts = is_restarted
             && self.group.led_at.is_none_or(|at| now < at + EVIDENCE_MAX)
             && self.reported.rewind.is_none()
-            && !self.join.bugs.has(Bug::IgnoresRewind);
+            && !self.join.bugs.has(Bug::IgnoresRewind)
+            || self.join.bugs.has(Bug::BelievesClones);
         let heard = news().map(|news| news.revision).max().filter(|_| counts);
         let mut members = group.state.members().keys();
         let has_others = members.any(|id| !group.raft.voters.contains(id));

@@ -60,6 +60,7 @@ fn the_town_finds_each_way_in_which_a_copy_does_harm() {
         (Bug::ResetsForAnyCopy, "discards its log"),
         (Bug::IgnoresRewind, "a token has gone back"),
         (Bug::RaisesOnlyItsToken, "a revision has gone back"),
+        (Bug::BelievesClones, "takes clones for old volumes"),
         (Bug::FormerVoterTrustsLog, "does not serve"),
     ] {
         let towns = (0..500).map(|seed| Town::with_copies(seed, Some(Mistake::Rule(bug))));

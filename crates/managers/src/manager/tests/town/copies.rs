@@ -8,6 +8,8 @@
 //!   clusters, nor has the copy, and it could not reach a majority of its own voters.
 //! - No manager discards its log, because the operator asks none to.
 //! - Revisions rise, also after old volumes, if a worker has news that they lack.
+//! - No leader reports old volumes because of the news that clones of the managers leave behind.
+//!   The clones themselves stop in the core of a node, which another simulator plays.
 //! - In the end, every node serves. While a copy runs, every node reports it.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -168,6 +170,7 @@ impl Town {
             66..=67 => self.end_drill(),
             68..=71 if spare.is_none() => self.copy_or_rewind_volumes(),
             72 if spare.is_none() => self.lose_all(),
+            73 if spare.is_none() => self.hear_of_clones(),
             _ => {}
         }
     }
@@ -352,6 +355,28 @@ impl Town {
         self.mail
             .retain(|letter| is_worker(letter.to) || is_worker(letter.from));
         self.settle();
+    }
+
+    /// Clones have made decisions of their own, and a worker has heard that before they stopped.
+    fn hear_of_clones(&mut self) {
+        self.settle();
+        for _ in 0..2 * MEETING {
+            self.step_with_client();
+        }
+        self.tell("news of clones arrives".into());
+        let reports = |town: &Self| {
+            let nodes = town.nodes.values();
+            nodes
+                .filter_map(|it| it.manager.rewind().map(String::from))
+                .collect::<Vec<_>>()
+        };
+        let before = reports(self);
+        let worker = self.nodes.get_mut(&NodeId(WORKERS)).unwrap();
+        worker.news.as_mut().unwrap().revision += 3;
+        self.settle();
+        if reports(self) != before {
+            self.complain("a leader takes clones for old volumes");
+        }
     }
 
     /// The workers must follow the restored cluster by themselves.
