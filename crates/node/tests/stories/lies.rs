@@ -7,7 +7,7 @@ use dui_node::core::wire::{Body, Packet, Rumor, RumorId};
 use dui_node::core::{ClusterName, LeaderNews, Member, MessageCounter, NodeId, RunId};
 use tokio::time::timeout;
 
-use crate::agreement::{agree, leads};
+use crate::agreement::{agree, leads, until};
 use crate::town::{PATIENCE, Town};
 
 const LIAR: NodeId = NodeId(0x11a4);
@@ -88,6 +88,14 @@ async fn news_of_a_leader_that_never_was_leave_the_leader_and_recovery_as_they_a
 
     let refounded = cy.handle().recover_quorum(true).await.unwrap();
     assert!(refounded.revision < 1 << 53, "{refounded:?}");
-    let follows = |news: &LeaderNews| news.cluster_id == refounded.cluster.0;
-    leads(&ann.handle(), "others hear of the new cluster", follows).await;
+    // The others still have a majority, so they stay.
+    let new = refounded.cluster.to_string();
+    until("others hear of the new cluster", async || {
+        let conditions = ann.handle().health().await.unwrap().conditions;
+        let mut conditions = conditions.into_iter();
+        conditions.find(|it| it.name == "two_clusters" && it.cause.contains(&new))
+    })
+    .await;
+    let stays = leads(&ann.handle(), "the old cluster has a leader", |_| true).await;
+    assert_eq!(stays.cluster_id, before.cluster_id);
 }
