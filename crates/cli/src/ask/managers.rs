@@ -1,6 +1,9 @@
 //! Managers: `dui managers` shows the managers, or sets which of them may vote.
 
-use dui_client::{LagList, Manager, ManagerList, Part};
+use std::time::Duration;
+
+use dui_client::{Client, LagList, Manager, ManagerList, MemberState, Part};
+use tokio::time::{Instant, sleep};
 
 use super::client::client;
 use crate::args::{ManagersArgs, ManagersCommand, VoterArgs};
@@ -9,6 +12,9 @@ use crate::screen::Screen;
 use crate::stderr;
 use crate::table::{Cell, Layout, Table};
 use crate::text::{Paint, Text};
+
+/// How long `demote` waits for stand-bys to bring the voters back to three.
+const REFILL_MAX: Duration = Duration::from_secs(2);
 
 /// Lists the managers, or promotes or demotes one.
 pub(crate) async fn managers(args: ManagersArgs) -> Result<(), Failure> {
@@ -30,7 +36,7 @@ pub(crate) async fn managers(args: ManagersArgs) -> Result<(), Failure> {
             }
             report(&args, &manager, "stands by")?;
             // The demotion is done, whether or not the list can be had.
-            if let Some(line) = client.managers().await.ok().and_then(|it| remaining(&it)) {
+            if let Some(line) = remaining(&client).await {
                 stderr::write(Text::line(line).as_str());
             }
             return Ok(());
@@ -48,11 +54,21 @@ pub(crate) async fn managers(args: ManagersArgs) -> Result<(), Failure> {
     Ok(screen.print(&table(&list, &lags, screen.layout()))?)
 }
 
-/// Says which managers still vote.
-fn remaining(list: &ManagerList) -> Option<String> {
-    let votes = |it: &&Manager| matches!(it.part, Part::Leader | Part::Voter);
-    let voters = list.managers.iter().filter(votes);
-    match &voters.map(|it| it.name.as_str()).collect::<Vec<_>>()[..] {
+/// Says which managers still vote. A new leader votes alone until it has heard from the stand-bys,
+/// so this waits a moment if there are enough of them.
+async fn remaining(client: &Client) -> Option<String> {
+    let by = Instant::now() + REFILL_MAX;
+    let voters = loop {
+        let mut managers = client.managers().await.ok()?.managers;
+        let alive = managers.iter().filter(|it| it.state == MemberState::Alive);
+        let can_refill = alive.count() > 3;
+        managers.retain(|it| matches!(it.part, Part::Leader | Part::Voter));
+        if managers.len() >= 3 || !can_refill || Instant::now() >= by {
+            break managers;
+        }
+        sleep(REFILL_MAX / 20).await;
+    };
+    match &voters.iter().map(|it| it.name.as_str()).collect::<Vec<_>>()[..] {
         [] => None,
         [only] => Some(format!(
             "dui: only {only} votes now, so the cluster survives no failure. The number of voters \
@@ -106,8 +122,6 @@ fn paint(part: Part) -> Paint {
 
 #[cfg(test)]
 mod tests {
-    use dui_client::MemberState;
-
     use super::*;
     use crate::table::tests::pipe;
 
