@@ -204,6 +204,10 @@ def recovered(stage):
     status, answer = post(leader, "/v1/recover?quorum=true&force=true")
     stage.say(f"recover --quorum --force: {status} {answer}")
     stage.must(status == 200, "it is done")
+    # The workers stay with the other two voters for as long as those run.
+    for node in town.nodes[:3]:
+        if node is not leader:
+            node.process.kill()
     def follow():
         told = [town.leader_of(node) for node in town.nodes[3:]]
         new = [one for one in told if one["state"] == "led" and one["id"] == leader.id]
