@@ -60,12 +60,16 @@ pub enum Bug {
     AnySignature,
     /// A node that demands the proof believes an unsigned rumor that a manager has crashed.
     Hearsay,
+    /// Of two processes with one id, the one with the higher incarnation stays. That is the clone.
+    CloneStays,
+    /// A node believes at once that a live manager has restarted at another address.
+    HastyMove,
 }
 
 impl Bug {
     /// All deliberate bugs.
     #[cfg(feature = "bugs")]
-    pub const ALL: [Bug; 22] = [
+    pub const ALL: [Bug; 24] = [
         Bug::FlatRefutation,
         Bug::RunlessWindow,
         Bug::StaleSuspicion,
@@ -88,6 +92,8 @@ impl Bug {
         Bug::Impatient,
         Bug::AnySignature,
         Bug::Hearsay,
+        Bug::CloneStays,
+        Bug::HastyMove,
     ];
 
     /// The name of the bug in printed messages, such as `flat-refutation`.
@@ -116,6 +122,8 @@ impl Bug {
             Bug::Impatient => "impatient",
             Bug::AnySignature => "any-signature",
             Bug::Hearsay => "hearsay",
+            Bug::CloneStays => "clone-stays",
+            Bug::HastyMove => "hasty-move",
         }
     }
 }

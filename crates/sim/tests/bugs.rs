@@ -6,6 +6,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod clones;
 mod crowd;
 mod forger;
 mod shelf;
@@ -243,4 +244,19 @@ fn a_thief_that_is_believed_without_a_true_signature_is_noticed() {
     assert_eq!(harm(None), None);
     assert!(harm(Some(Bug::AnySignature)).is_some());
     assert!(harm(Some(Bug::Hearsay)).is_some_and(|harm| harm.contains("MemberFailed")));
+}
+
+#[test]
+fn a_clone_that_stays_or_is_taken_for_its_original_is_noticed() {
+    for (bug, what) in [
+        (Bug::CloneStays, "has not outlived its clone"),
+        (Bug::HastyMove, "takes a clone"),
+    ] {
+        let mut harms = (0..20).filter_map(|seed| {
+            let mut town = Town::new(seed);
+            town.world.bug = Some(bug);
+            clones::harm(town, seed)
+        });
+        assert!(harms.any(|harm| harm.contains(what)), "{bug:?}");
+    }
 }

@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod clones;
 mod thief;
 
 use std::time::Duration;
@@ -74,38 +75,8 @@ fn no_lie_of_a_stolen_worker_harms_a_manager_and_each_kind_is_counted() {
 
 #[test]
 fn clones_of_all_managers_stop_and_no_node_takes_one_for_its_original() {
-    let clones = ["ann2", "bo2", "cy2"];
     for seed in 0..60 {
-        let keys = match seed % 2 {
-            0 => private(&[1]),
-            _ => ManagersKeys::default(),
-        };
-        let mut town = town(seed, &keys);
-        for clone in clones {
-            move_in(&mut town, clone, Role::Manager, &keys);
-            town.kill(clone);
-        }
-        town.run(secs(5));
-        // In two of three runs, the clones first form a cluster of their own.
-        town.partition(&clones).take(ms(seed % 5 * 4 + 1));
-        for (original, clone) in MANAGERS.into_iter().zip(clones) {
-            town.copy_identity(original, clone).start(clone);
-        }
-        town.run(secs(seed % 3 * 10)).heal().run(secs(60));
-        for (original, clone) in MANAGERS.into_iter().zip(clones) {
-            let runs = |name| town.resident(name).peer().is_some();
-            assert!(runs(original) && !runs(clone), "{clone}, seed {seed}");
-            let (id, address) = (town.id(original), town.address(clone));
-            for name in HONEST {
-                let is_taken = |(_, event): &(_, Event)| matches!(event, Event::MemberAlive(it) if (it.id, it.address) == (id, address));
-                let events = town.events(name);
-                assert!(!events.iter().any(is_taken), "{name}, {clone}, seed {seed}");
-                assert_eq!(
-                    town.address_of(name, original),
-                    Some(town.address(original))
-                );
-            }
-        }
+        assert_eq!(clones::harm(Town::new(seed), seed), None, "seed {seed}");
     }
 }
 

@@ -24,6 +24,7 @@ use super::Membership;
 use super::act::{Act, Heard};
 use super::probe::Reason;
 use super::rumors::made_up;
+use crate::bugs::Bug;
 use crate::clock::Now;
 use crate::id::NodeId;
 use crate::types::{Event, Fatal, MemberState, Role};
@@ -83,7 +84,8 @@ impl Membership {
             return self.overtake(now, &rival);
         }
         let rival_since_ms = self.rivals.rival_since_ms.unwrap_or(u64::MAX);
-        if (self.rivals.since_ms, mine.run) < (rival_since_ms, rival.run) {
+        let is_earlier = (self.rivals.since_ms, mine.run) < (rival_since_ms, rival.run);
+        if is_earlier && !self.bugs.has(Bug::CloneStays) {
             self.overtake(now, &rival);
         } else if mine.incarnation < rival.incarnation {
             let (id, other) = (mine.id, rival.address);
@@ -107,7 +109,8 @@ impl Membership {
         let listed = self.table.get(info.id);
         let listed = listed.filter(|it| it.state == MemberState::Alive);
         let old = &listed?.info;
-        if old.role != Role::Manager || old.run == info.run || old.address == info.address {
+        let has_moved = old.run != info.run && old.address != info.address;
+        if old.role != Role::Manager || !has_moved || self.bugs.has(Bug::HastyMove) {
             return None;
         }
         // Further records do not prolong the wait.
