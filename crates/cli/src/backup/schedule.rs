@@ -7,12 +7,12 @@
 //! A clock that was ahead leaves files with times in the future. They look newer than every later
 //! backup, so they are reported, and are neither counted nor removed.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use dui_api::App;
 use dui_node::Handle;
@@ -46,8 +46,8 @@ pub(crate) struct Schedule {
     every: Duration,
     keep: usize,
     /// The files that were seen before their time. They do not count when that time comes either,
-    /// because their data is older than their names say.
-    future: BTreeSet<Saved>,
+    /// because their data is older than their names say. Each has the moment at which it comes.
+    future: BTreeMap<Saved, Instant>,
 }
 
 /// A backup in the directory.
@@ -64,7 +64,7 @@ impl Schedule {
             dir: settings.backup_dir.value.clone()?,
             every: settings.backup_interval.value.0,
             keep: settings.backup_keep.value.get() as usize,
-            future: BTreeSet::new(),
+            future: BTreeMap::new(),
         })
     }
 
@@ -129,14 +129,24 @@ impl Schedule {
 
     /// Whether `saved` is one of the backups of `cluster` that the schedule keeps.
     fn counts(&self, saved: &Saved, cluster: &str) -> bool {
-        saved.cluster == cluster && !self.future.contains(saved)
+        saved.cluster == cluster && !self.future.contains_key(saved)
     }
 
     /// Finds the files from the future among `saved`, and reports them.
     fn note_future(&mut self, saved: &[Saved]) {
-        let is_future = |it: &&Saved| self.is_ahead(it) || self.future.contains(it);
-        self.future = saved.iter().filter(is_future).cloned().collect();
-        if let Some(first) = self.future.first() {
+        let now = Instant::now();
+        let comes = |it: &Saved| match it.made.duration_since(SystemTime::now()) {
+            Ok(wait) if self.is_ahead(it) => Some(now + wait),
+            // If its time has come too soon, this node's clock was behind, and the file is right.
+            _ => self
+                .future
+                .get(it)
+                .copied()
+                .filter(|at| *at <= now + 2 * SKEW_MAX),
+        };
+        let future = saved.iter().filter_map(|it| Some((it.clone(), comes(it)?)));
+        self.future = future.collect();
+        if let Some(first) = self.future.keys().next() {
             tracing::warn!(
                 target: "dui", event = "backups_from_future", count = self.future.len(),
                 file = %self.dir.join(first.name()).display(),
@@ -286,7 +296,7 @@ mod tests {
             dir: dir.path().into(),
             every: Duration::ZERO,
             keep: 2,
-            future: BTreeSet::new(),
+            future: BTreeMap::new(),
         };
         schedule.prune(&Saved::named(new).unwrap()).unwrap();
         let left = fs::read_dir(dir.path()).unwrap();
@@ -296,18 +306,19 @@ mod tests {
     }
 
     #[test]
-    fn a_file_from_the_future_does_not_count_when_its_time_has_come() {
+    fn a_file_from_the_future_counts_again_only_if_the_own_clock_was_behind() {
         let saved = |name| Saved::named(name).unwrap();
         let (reached, real, ahead) = (
             saved("dui-20200101T000000Z-aa.backup"),
             saved("dui-20200102T000000Z-aa.backup"),
             saved("dui-29990101T000000Z-aa.backup"),
         );
+        let (now, day) = (Instant::now(), Duration::from_secs(86_400));
         let mut schedule = Schedule {
             dir: PathBuf::new(),
             every: Duration::from_secs(3_600),
             keep: 2,
-            future: [reached.clone()].into(),
+            future: [(reached.clone(), now), (real.clone(), now + day)].into(),
         };
         let all = [reached, real, ahead];
         schedule.note_future(&all);
