@@ -101,12 +101,15 @@ class Plain(Story):
         file, original = self.back_up(), self.cluster_id(self.worker)
         spare.unplug()
         copy = self.restore(spare, file)
+        for host in self.managers:
+            nodes.restart(host)
         spare.plug()
         for host in [*self.managers, self.worker, spare]:
             found = eventually(f"{name(host)} compares the clusters", lambda host=host: self.comparison(host))
             self.assertEqual(found["severity"], "critical")
             self.assertIn(f"{copy} began as a copy of {original}", found["cause"])
             self.assertIn(f"{original} has the newer data", found["cause"])
+        eventually("the copy yields", lambda: "takes no new nodes" in self.comparison(spare)["cause"])
         self.assertIn("two_clusters", nodes.dui(self.worker, "doctor").stdout)
         self.writes_to_the_original("plugged in", spare)
 
@@ -151,6 +154,22 @@ class Plain(Story):
         self.assertEqual(self.value(self.managers[0]), "today")
         nodes.restart(self.worker)
         self.assertEqual(self.value(self.worker), "restored")
+
+    def test_a_stand_by_gives_up_a_lost_cluster_when_its_voters_are_forgotten(self):
+        nodes = self.site(spares=2)
+        (spare, stand_by), file = self.spares, self.back_up()
+        nodes.start(stand_by)
+        nodes.wait_ready(stand_by)
+        for host in self.managers:
+            nodes.crash(host)
+        restored = self.restore(spare, file)
+        self.condition(stand_by, "two_clusters")
+        self.assertEqual(nodes.events(stand_by, "cluster_recovered_elsewhere"), [])
+        for host in self.managers:
+            nodes.succeed(spare, "forget", name(host))
+        nodes.wait_event(stand_by, "cluster_recovered_elsewhere")
+        nodes.restart(stand_by)
+        self.assertEqual(self.cluster_id(stand_by), restored)
 
     def test_clones_stop_and_a_node_that_has_moved_comes_back(self):
         nodes = self.site(spares=3)
@@ -208,6 +227,30 @@ class Plain(Story):
         self.assertEqual(self.condition(self.worker, "log_went_back")["severity"], "critical")
         self.assertEqual(self.value(self.worker), "old")
         eventually("the token rises", lambda: nodes.get(self.worker, "/v1/leader")["revision"] > token + 2**16)
+
+    def test_old_volumes_of_replaced_voters_form_no_majority_of_their_own(self):
+        nodes = self.site(spares=2)
+        stays, *replaced = self.managers
+        places = [nodes.show.dir / f"volume-{host.number}" for host in self.managers]
+        nodes.put(self.worker, "k", "old")
+        self.restart_managers(lambda: self.copy_directories(places))
+        for spare, host in zip(self.spares, replaced, strict=True):
+            nodes.start(spare)
+            nodes.wait_ready(spare)
+            nodes.voters = [spare if voter is host else voter for voter in nodes.voters]
+            nodes.succeed(stays, "managers", "demote", name(host))
+        nodes.wait_whole()
+        last = nodes.put(self.worker, "k", "new")
+        for host, place in zip(replaced, places[1:], strict=True):
+            nodes.stop(host)
+            damage.put_back(place, nodes.directory(host))
+        for host in replaced:
+            nodes.start(host)
+        self.assertEqual([eventually("it reads", lambda it=it: self.value(it)) for it in replaced], ["new", "new"])
+        for count, host in enumerate([*replaced, self.worker], 1):
+            self.assertEqual(nodes.put(host, "k", name(host)), last + count)
+            self.assertEqual(self.value(stays), name(host))
+            self.assertNotIn("log_went_back", self.conditions(host))
 
     def test_a_former_voter_serves_like_any_stand_by(self):
         nodes = self.site(spares=1)

@@ -30,6 +30,8 @@ pub(crate) enum Bug {
     ForgetsRivals,
     /// A copy confirms its news to nodes without a cluster, although the original runs.
     CopyTakesNewcomers,
+    /// A new manager joins a copy that has not confirmed its news.
+    JoinsUnconfirmedCopy,
     /// A manager without a majority resets itself for any successor of its cluster.
     ResetsForAnyCopy,
     /// A leader only overrules news that is ahead of its log.

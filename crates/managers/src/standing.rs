@@ -27,6 +27,8 @@ pub struct Standing {
     pub(crate) origins: Vec<ClusterId>,
     /// The revision of the manager's entries. `None` if it has not told that.
     pub(crate) revision: Option<u64>,
+    /// The revision of the latest decision in its log. `None` if it has not told that.
+    decision: Option<u64>,
     pub(crate) uptime: Duration,
 }
 
@@ -48,6 +50,8 @@ struct Proto {
     revision: Option<u64>,
     #[prost(uint64, tag = "5")]
     uptime_ms: u64,
+    #[prost(uint64, optional, tag = "6")]
+    decision: Option<u64>,
 }
 
 impl Standing {
@@ -63,6 +67,7 @@ impl Standing {
             runs: group.is_some(),
             origins: state.map_or(Vec::new(), |state| state.origins().to_vec()),
             revision: state.map(|state| state.kv().revision().unsigned_abs()),
+            decision: state.map(|state| state.revision()),
             uptime,
         }
     }
@@ -80,6 +85,11 @@ impl Standing {
         self.runs && self.member == Some(cluster)
     }
 
+    /// Whether the manager runs `cluster`, and has a decision after the one with this revision.
+    pub(crate) fn is_beyond(&self, cluster: ClusterId, revision: u64) -> bool {
+        self.runs(cluster) && self.decision.is_some_and(|latest| latest > revision)
+    }
+
     /// Encodes the answer.
     pub fn encode(&self) -> Vec<u8> {
         let standing = Some(Proto {
@@ -88,6 +98,7 @@ impl Standing {
             origins: clusters_out(&self.origins),
             revision: self.revision,
             uptime_ms: self.uptime.as_millis() as u64,
+            decision: self.decision,
         });
         Answer { standing }.encode_to_vec()
     }
@@ -100,6 +111,7 @@ impl Standing {
             runs: proto.runs,
             origins: clusters_in(&proto.origins).ok()?,
             revision: proto.revision,
+            decision: proto.decision,
             uptime: Duration::from_millis(proto.uptime_ms),
         })
     }
@@ -167,6 +179,7 @@ mod tests {
         let standing = Standing {
             origins: vec![ORIGINAL],
             revision: Some(1 << 40),
+            decision: Some(7),
             uptime: Duration::from_secs(3),
             ..Standing::of_older(Some(id))
         };

@@ -142,10 +142,8 @@ impl Manager {
     pub(super) fn may_join(&self, cluster: ClusterId) -> bool {
         match self.home() {
             Some(home) => home == cluster || self.may_leave_for(cluster),
-            None => {
-                let news = self.facts.observed.news.as_ref();
-                news.is_none_or(|news| news.cluster_id != cluster.0) || self.trusts(&self.facts)
-            }
+            // A copy names its cluster to anybody who asks. Only its confirmation makes it a home.
+            None => Fork::of(cluster).is_none() || self.join.bugs.has(Bug::JoinsUnconfirmedCopy),
         }
     }
 
@@ -167,6 +165,10 @@ impl Manager {
 
     pub(super) fn is_beside(&self, other: ClusterId) -> bool {
         self.rivals.beside.contains(&other) && !self.join.bugs.has(Bug::ForgetsRivals)
+    }
+
+    pub(super) fn has_home_disbanded(&self) -> bool {
+        self.home_news().is_some_and(|it| self.has_disbanded(&it))
     }
 
     /// Whether each voter in `news` is gone for good, or says that it has left that cluster.
@@ -191,6 +193,7 @@ impl Manager {
 
     /// Asks about the rivals, and does what the answers require.
     pub(super) fn watch_rivals(&mut self) {
+        self.learn_age();
         // While the rivals are judged, they must stay where the other methods find them.
         let mut rivals: Vec<Rival> = self.rivals.known.values().cloned().collect();
         rivals.retain_mut(|rival| self.judge_rival(rival));
@@ -249,7 +252,7 @@ impl Manager {
         let Some(newest) = running.iter().max_by_key(|it| it.revision) else {
             let is_kept = match rival.is_senior {
                 true => !self.has_disbanded(&rival.news),
-                false => now < rival.heard_at + RUMOR_KEPT,
+                false => now < rival.seen_at + RUMOR_KEPT,
             };
             // Older news is usually the echo of a cluster that was replaced.
             let is_newer = |held: &LeaderNews| rival.news.is_newer_than(held);
@@ -259,7 +262,7 @@ impl Manager {
             return is_kept;
         };
         let since = rival.proof.as_ref().map_or(now, |(since, _)| *since);
-        rival.proof = Some((since, (*newest).clone()));
+        (rival.proof, rival.seen_at) = (Some((since, (*newest).clone())), now);
         if !is_home {
             self.weigh(rival);
         }
@@ -270,38 +273,51 @@ impl Manager {
     fn weigh(&mut self, rival: &mut Rival) {
         let (now, observed) = (self.now.mono, &self.facts.observed);
         let own = self.standing(now, self.facts.group.as_ref());
-        let home = self.home_news();
-        let ours = home.iter().flat_map(|it| self.rivals.running(it, observed));
-        let uptimes: Vec<Duration> = ours.map(|it| it.uptime).collect();
-        if let Some(home) = &home {
+        if let Some(home) = self.home_news() {
             let votes = home.voters.contains(&self.setup.me) && own.runs;
-            if uptimes.len() + usize::from(votes) > home.voters.len() / 2 {
+            let others = self.rivals.running(&home, observed).count();
+            if others + usize::from(votes) > home.voters.len() / 2 {
                 self.rivals.note_beside(rival.id());
             }
         }
-        // Each manager passes on the age of its cluster, so a rolling restart does not lower it.
-        let age = uptimes.into_iter().fold(own.uptime, Duration::max);
-        self.rivals.head_start = age - now;
         // Old volumes that start beside a restored cluster come later than it, and change nothing.
         let is_copy = own.origins.contains(&rival.id()) && own.member.and_then(Fork::of).is_some();
         let theirs = self.rivals.running(&rival.news, observed);
-        let earlier = theirs.filter(|it| it.uptime > age).count();
+        let earlier = theirs.filter(|it| it.uptime > own.uptime).count();
         rival.is_senior |=
             is_copy && self.rivals.have_all_answered() && earlier > rival.news.voters.len() / 2;
     }
 
-    fn ask_voters(&mut self, rivals: &[Rival]) {
-        let (me, observed) = (self.setup.me, &self.facts.observed);
-        let voters_of = |news: &LeaderNews| -> Vec<(NodeId, ClusterId)> {
-            let here = news
-                .voters
-                .iter()
-                .filter(|id| **id != me && observed.is_here(**id));
-            here.map(|id| (*id, ClusterId(news.cluster_id))).collect()
+    /// Each manager takes over the age of its cluster from the voters, so a rolling restart does
+    /// not lower it. It asks once even without a rival: a drill may be plugged in much later.
+    fn learn_age(&mut self) {
+        let Some(home) = self.membership().and(self.home_news()) else {
+            return;
         };
-        let mut voters: Vec<_> = rivals.iter().flat_map(|it| voters_of(&it.news)).collect();
+        let answers = self.rivals.running(&home, &self.facts.observed);
+        let age = answers.map(|it| it.uptime).max().unwrap_or_default();
+        let head_start = age.saturating_sub(self.now.mono);
+        self.rivals.head_start = self.rivals.head_start.max(head_start);
+        if !self.rivals.has_asked() {
+            let voters = self.live_voters(&home);
+            if !voters.is_empty() {
+                self.rivals.ask(self.now.mono, voters);
+            }
+        }
+    }
+
+    /// The other voters in `news` that are alive, each with its cluster.
+    pub(super) fn live_voters(&self, news: &LeaderNews) -> Vec<(NodeId, ClusterId)> {
+        let is_live = |id: &&NodeId| **id != self.setup.me && self.facts.observed.is_here(**id);
+        let live = news.voters.iter().filter(is_live);
+        live.map(|id| (*id, ClusterId(news.cluster_id))).collect()
+    }
+
+    fn ask_voters(&mut self, rivals: &[Rival]) {
+        let theirs = rivals.iter().flat_map(|it| self.live_voters(&it.news));
+        let mut voters: Vec<_> = theirs.collect();
         if !voters.is_empty() {
-            voters.extend(self.home_news().iter().flat_map(voters_of));
+            voters.extend(self.home_news().iter().flat_map(|it| self.live_voters(it)));
         }
         let wait = self.rivals.ask(self.now.mono, voters);
         self.wake_in(wait);

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use dui_core::LeaderNews;
 
-use super::{GroupFacts, Manager};
+use super::Manager;
 use crate::bugs::Bug;
 use crate::leadership::Rewound;
 
@@ -65,7 +65,10 @@ impl Manager {
         let mut members = group.state.members().keys();
         let has_others = members.any(|id| !group.raft.voters.contains(id));
         let waits = is_restarted && has_others && now < NEWS_MAX && news().next().is_none();
-        let stands_still = waits || self.is_outlived(group);
+        let is_ahead = |news: &&LeaderNews| is_restarted && news.revision > group.state.revision();
+        let ahead = news().filter(is_ahead).max_by_key(|news| news.revision);
+        let ahead = ahead.cloned();
+        let stands_still = waits || ahead.is_some_and(|news| self.is_outlived(&news, counts));
         if let Some(leadership) = &mut self.leadership {
             leadership.rewind.heard = heard.unwrap_or(0);
         }
@@ -76,17 +79,24 @@ impl Manager {
         !stands_still
     }
 
-    /// Whether the cluster runs on with other voters. Then only this group has gone back: it
-    /// consists of the old volumes of voters that were replaced.
-    fn is_outlived(&self, group: &GroupFacts) -> bool {
-        let observed = &self.facts.observed;
-        let news = observed.confirmed();
-        news.filter(|_| self.is_dismissed(&self.facts))
-            .is_some_and(|news| {
-                let others = news.voters.iter();
-                let others = others.filter(|id| !group.raft.voters.contains(id));
-                others.filter(|id| observed.is_here(**id)).count() > news.voters.len() / 2
+    /// Whether the voters in `news` run the cluster without this group. Then only this group has
+    /// gone back: it consists of old volumes. If `is_early`, a voter counts until it has answered.
+    fn is_outlived(&mut self, news: &LeaderNews, is_early: bool) -> bool {
+        let Some(group) = &self.facts.group else {
+            return false;
+        };
+        let others = self.live_voters(news);
+        if others.len() <= news.voters.len() / 2 {
+            return false;
+        }
+        self.rivals.ask(self.now.mono, others.clone());
+        let runs_on = others.iter().filter(|(id, cluster)| {
+            let answer = self.rivals.answer(*id);
+            answer.map_or(is_early, |it| {
+                it.is_beyond(*cluster, group.state.revision())
             })
+        });
+        runs_on.count() > news.voters.len() / 2
     }
 
     pub(super) fn report_rewind(&mut self, rewound: Rewound) {

@@ -22,6 +22,8 @@ pub(crate) struct Rival {
     /// Its newest news, which nobody may have confirmed.
     pub(crate) news: LeaderNews,
     pub(crate) heard_at: Duration,
+    /// The latest moment at which it seemed to run.
+    pub(crate) seen_at: Duration,
     /// When one of its voters first said that it runs the cluster, and the latest such answer.
     pub(crate) proof: Option<(Duration, Standing)>,
     /// Whether this manager's cluster is a copy that has come later than the rival.
@@ -74,6 +76,10 @@ impl Rivals {
         answers.filter(|it| it.runs(ClusterId(news.cluster_id)))
     }
 
+    pub(crate) fn has_asked(&self) -> bool {
+        !self.ask_at.is_zero()
+    }
+
     pub(crate) fn have_all_answered(&self) -> bool {
         self.pending.is_empty()
     }
@@ -109,6 +115,7 @@ impl Rivals {
         let rival = Rival {
             news: news.clone(),
             heard_at: now,
+            seen_at: now,
             proof: None,
             is_senior: false,
             is_reported: false,

@@ -167,7 +167,8 @@ impl Manager {
         let Some(group) = &self.facts.group else {
             // A sound log that does not run at the moment may have more than the successor.
             let lacks_log = self.group.written.is_none() || self.damaged().is_some();
-            let may = self.setup.ephemeral || lacks_log && is_recovered(0);
+            let is_left_over = self.group.written.is_none() && self.has_home_disbanded();
+            let may = self.setup.ephemeral || is_left_over || lacks_log && is_recovered(0);
             return may && self.may_leave_for(other);
         };
         let (observed, theirs) = (&self.facts.observed, self.voters_of(other));

@@ -57,6 +57,7 @@ fn the_town_finds_each_way_in_which_a_copy_does_harm() {
         (Bug::FollowsHighestRevision, "goes to a copy"),
         (Bug::ForgetsRivals, "goes to a copy"),
         (Bug::CopyTakesNewcomers, "goes to a copy"),
+        (Bug::JoinsUnconfirmedCopy, "joins the copy"),
         (Bug::ResetsForAnyCopy, "discards its log"),
         (Bug::IgnoresRewind, "a token has gone back"),
         (Bug::RaisesOnlyItsToken, "a revision has gone back"),

@@ -6,6 +6,7 @@
 //! - No write is acknowledged by a cluster that the operator did not choose, while the chosen one
 //!   has a majority. A node is excused if it cannot have known better: it has never met both
 //!   clusters, nor has the copy, and it could not reach a majority of its own voters.
+//! - A new manager does not join a copy that has met its origin.
 //! - No manager discards its log, because the operator asks none to.
 //! - Revisions rise, also after old volumes, if a worker has news that they lack.
 //! - No leader reports old volumes because of the news that clones of the managers leave behind.
@@ -314,15 +315,36 @@ impl Town {
                 self.operator().informed.insert(process);
             }
         }
+        if is_junior {
+            self.try_new_manager();
+        }
+    }
+
+    /// A manager starts beside both clusters, and is removed again before it can vote.
+    fn try_new_manager(&mut self) {
+        let id = self.new_manager();
+        self.launch(id, Disk::default());
+        let cluster = (0..MEETING).find_map(|_| {
+            self.moment();
+            self.nodes[&id].manager.record().member
+        });
+        if cluster.is_some_and(|cluster| cluster != self.chosen()) {
+            self.complain(&format!("{} joins the copy", id.0));
+        }
+        self.dismiss(id);
+    }
+
+    fn dismiss(&mut self, id: NodeId) {
+        self.end(id, MemberState::Failed, false);
+        self.gone.insert(id, (MemberState::Failed, None));
+        self.operator().forgotten.insert(id);
     }
 
     /// Follows the remedy of the condition.
     fn end_drill(&mut self) {
         if let Some((spare, _)) = self.operator().spare.take() {
             self.tell("the drill ends".into());
-            self.end(spare, MemberState::Failed, false);
-            self.gone.insert(spare, (MemberState::Failed, None));
-            self.operator().forgotten.insert(spare);
+            self.dismiss(spare);
             self.operator().informed.clear();
             self.settle();
         }
