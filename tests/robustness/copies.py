@@ -5,13 +5,15 @@ python3 -m tests.robustness.copies [-k WORD]
 
 import itertools
 import json
+import re
 import shutil
 import signal
 import unittest
 
 from tests.harness import lab, managers_key, net
+from tests.harness.nodes import ask
 from tests.robustness import damage, repair
-from tests.robustness.fleet import Fleet, binary, eventually, name, require
+from tests.robustness.fleet import HEALTH, Fleet, binary, eventually, name, require
 from tests.robustness.story import Story
 
 CONFIG_ERROR = 78
@@ -19,7 +21,7 @@ CONFIG_ERROR = 78
 SLOW_S = 3
 
 
-class Plain(Story):
+class Site(Story):
     """The first three hosts have managers, and the fourth has a worker. The others are spare hosts for managers."""
 
     has_managers_key = False
@@ -95,6 +97,22 @@ class Plain(Story):
             self.nodes.start(host)
         self.nodes.wait_whole()
 
+    def put_old_volumes_back(self):
+        """Leaves the managers stopped. Returns the last revision and the last token that they have issued."""
+        nodes = self.nodes
+        places = [nodes.show.dir / f"volume-{host.number}" for host in self.managers]
+        nodes.put(self.worker, "k", "old")
+        self.restart_managers(lambda: self.copy_directories(places))
+        last = max(nodes.put(self.worker, "k", str(number)) for number in range(20))
+        self.assertNotIn("log_went_back", self.conditions(self.worker))
+        token = nodes.get(self.worker, "/v1/leader")["revision"]
+        for host, place in zip(self.managers, places, strict=True):
+            nodes.stop(host)
+            damage.put_back(place, nodes.directory(host))
+        return last, token
+
+
+class Plain(Site):
     def test_a_drill_that_is_plugged_in_gets_no_write_and_no_manager(self):
         nodes = self.site(spares=1)
         (spare,), (first, *others) = self.spares, self.managers
@@ -212,15 +230,7 @@ class Plain(Story):
 
     def test_revisions_rise_when_all_volumes_go_back(self):
         nodes = self.site()
-        places = [nodes.show.dir / f"volume-{host.number}" for host in self.managers]
-        nodes.put(self.worker, "k", "old")
-        self.restart_managers(lambda: self.copy_directories(places))
-        last = max(nodes.put(self.worker, "k", str(number)) for number in range(20))
-        self.assertNotIn("log_went_back", self.conditions(self.worker))
-        token = nodes.get(self.worker, "/v1/leader")["revision"]
-        for host, place in zip(self.managers, places, strict=True):
-            nodes.stop(host)
-            damage.put_back(place, nodes.directory(host))
+        last, token = self.put_old_volumes_back()
         for host in self.managers:
             nodes.start(host)
         self.assertGreater(nodes.put(self.managers[0], "first", "1"), last + 2**16)
@@ -281,6 +291,24 @@ class Plain(Story):
 
 class WithManagersKey(Plain):
     has_managers_key = True
+
+
+class UnprovenNews(Site):
+    def test_news_that_no_manager_has_signed_raises_no_revision(self):
+        nodes = self.site()
+        last, _ = self.put_old_volumes_back()
+        self.has_managers_key = True
+        for host in self.managers:
+            nodes.start(host)
+
+        def has_refused(host):
+            with host.entered():
+                return re.search(rb'dui_proofs_refused_total\{reason="news"\} [1-9]', ask(HEALTH, "GET", "/metrics")[1])
+
+        leader = nodes.leader()
+        eventually("the worker's news is refused", lambda: any(map(has_refused, self.managers)))
+        self.assertLess(nodes.put(leader, "first", "1"), last)
+        self.assertNotIn("log_went_back", self.conditions(leader))
 
 
 class Loopback(Story):
