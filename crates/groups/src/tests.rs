@@ -42,6 +42,12 @@ fn a_manager_gets_ready_if_it_becomes_the_only_voter_during_its_first_check() {
 }
 
 #[test]
+fn a_former_leader_with_a_full_log_takes_records_although_its_purge_was_postponed() {
+    let broken = play(8_255, None).broken;
+    assert!(broken.is_empty(), "{broken:?}");
+}
+
+#[test]
 fn two_runs_with_one_seed_are_the_same() {
     let (first, again) = (play(1, None), play(1, None));
     let mut both = first.story.iter().zip(&again.story);

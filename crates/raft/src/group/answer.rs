@@ -1,6 +1,7 @@
 //! Answer: handles the requests of the other managers of a group.
 
 use std::error::Error;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use dui_core::NodeId;
@@ -154,9 +155,10 @@ impl Group {
     async fn handle(&self, from: NodeId, call: Request) -> Result<Response, Unanswered> {
         let voted = |vote| Response::Vote(vote, self.network.election_timeout.min_ms());
         let attempts = self.store.snapshots.attempts();
+        let first_kept = self.network.peers.first_sent.load(Ordering::Relaxed);
         Ok(match call {
             Request::Append(append)
-                if !append.entries.is_empty() && !self.room().takes_records(0) =>
+                if !append.entries.is_empty() && !self.room().takes_from_leader(first_kept) =>
             {
                 Response::refused("no_room", "this manager must save a snapshot first")
             }

@@ -4,6 +4,7 @@
 //! wait until a snapshot has replaced the old ones. A leader delays its clients, and a follower
 //! refuses the leader's request. The leader sends the records again.
 
+use openraft::LogIdOptionExt;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::watch;
 
@@ -39,6 +40,19 @@ impl<'a> Room<'a> {
         // If waiting frees nothing, take the records. They may be the deletions that make a
         // snapshot fit, or the record with which a new leader commits the earlier ones.
         fits || pending_bytes == 0 && !self.can_shrink()
+    }
+
+    /// Whether a follower takes more records now. A purge of those before `first_kept` is overdue.
+    pub(super) fn takes_from_leader(&self, first_kept: u64) -> bool {
+        // openraft postpones a leader's purge while it sends the records, and forgets to resume it
+        // when the leader steps down. Only a newer snapshot does, and that needs a new record.
+        let has_lost_purge = || {
+            let metrics = self.raft.data_metrics();
+            let metrics = metrics.borrow_watched();
+            self.store.log.purged().next_index() < first_kept
+                && metrics.snapshot >= metrics.last_applied
+        };
+        self.takes_records(0) || has_lost_purge()
     }
 
     pub(super) fn log_bytes_max(&self) -> u64 {
