@@ -86,8 +86,12 @@ impl Standing {
     }
 
     /// Whether the manager runs `cluster`, and has a decision after the one with this revision.
-    pub(crate) fn is_beyond(&self, cluster: ClusterId, revision: u64) -> bool {
-        self.runs(cluster) && self.decision.is_some_and(|latest| latest > revision)
+    /// `None` if it runs the cluster, but is too old to tell its decisions.
+    pub(crate) fn is_beyond(&self, cluster: ClusterId, revision: u64) -> Option<bool> {
+        match self.runs(cluster) {
+            true => self.decision.map(|latest| latest > revision),
+            false => Some(false),
+        }
     }
 
     /// Encodes the answer.

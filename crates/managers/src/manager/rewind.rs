@@ -93,7 +93,9 @@ impl Manager {
         let runs_on = others.iter().filter(|(id, cluster)| {
             let answer = self.rivals.answer(*id);
             answer.map_or(is_early, |it| {
-                it.is_beyond(*cluster, group.state.revision())
+                // An older manager is beyond this log if it has become a voter after its end.
+                let is_beyond = it.is_beyond(*cluster, group.state.revision());
+                is_beyond.unwrap_or_else(|| !group.raft.voters.contains(id))
             })
         });
         runs_on.count() > news.voters.len() / 2

@@ -49,6 +49,8 @@ pub(crate) struct Rivals {
     pub(crate) head_start: Duration,
     /// The answers since the latest rival appeared.
     answers: BTreeMap<NodeId, Standing>,
+    /// Whom the next round asks. Several parts of the manager add to it.
+    wanted: BTreeMap<NodeId, ClusterId>,
     pending: BTreeSet<NodeId>,
     /// Whom the caller has to ask, and of which cluster that manager is a voter.
     pub(crate) questions: VecDeque<(NodeId, ClusterId)>,
@@ -142,11 +144,12 @@ impl Rivals {
         self.pause = Duration::ZERO;
     }
 
-    /// Asks these voters, if a round is due. Returns the time until the next round.
+    /// Asks these voters in the next round, which may begin now. Returns the time until another.
     pub(crate) fn ask(&mut self, now: Duration, voters: Vec<(NodeId, ClusterId)>) -> Duration {
+        self.wanted.extend(voters);
         if self.ask_at <= now {
-            self.answers
-                .retain(|id, _| voters.iter().any(|(voter, _)| voter == id));
+            let voters = std::mem::take(&mut self.wanted);
+            self.answers.retain(|id, _| voters.contains_key(id));
             let new = voters
                 .into_iter()
                 .filter(|(id, _)| self.pending.insert(*id));
@@ -156,5 +159,25 @@ impl Rivals {
             self.may_try = true;
         }
         self.ask_at - now
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_round_asks_and_remembers_the_voters_of_every_caller() {
+        let (ours, theirs) = ((NodeId(1), ClusterId(1)), (NodeId(2), ClusterId(2)));
+        let mut rivals = Rivals::default();
+        for round in 0..3 {
+            rivals.ask(PAUSE_MAX * round, vec![theirs]);
+            rivals.ask(PAUSE_MAX * round, vec![ours]);
+            while let Some((id, cluster)) = rivals.questions.pop_front() {
+                rivals.handle(id, Some(Standing::of_older(Some(cluster))));
+            }
+        }
+        rivals.ask(PAUSE_MAX * 3, vec![theirs]);
+        assert!(rivals.answer(ours.0).is_some() && rivals.answer(theirs.0).is_some());
     }
 }
