@@ -134,15 +134,15 @@ impl Schedule {
 
     /// Finds the files from the future among `saved`, and reports them.
     fn note_future(&mut self, saved: &[Saved]) {
-        let now = Instant::now();
-        let comes = |it: &Saved| match it.made.duration_since(SystemTime::now()) {
+        let (now, wall) = (Instant::now(), SystemTime::now());
+        let comes = |it: &Saved| match it.made.duration_since(wall) {
             Ok(wait) if self.is_ahead(it) => Some(now + wait),
-            // If its time has come too soon, this node's clock was behind, and the file is right.
-            _ => self
-                .future
-                .get(it)
-                .copied()
-                .filter(|at| *at <= now + 2 * SKEW_MAX),
+            // If its time came too soon, this node's clock was behind, and the file is right.
+            _ => {
+                let age = wall.duration_since(it.made).unwrap_or_default();
+                let expected = self.future.get(it).copied();
+                expected.filter(|at| *at + age <= now + 2 * SKEW_MAX)
+            }
         };
         let future = saved.iter().filter_map(|it| Some((it.clone(), comes(it)?)));
         self.future = future.collect();
@@ -307,18 +307,18 @@ mod tests {
 
     #[test]
     fn a_file_from_the_future_counts_again_only_if_the_own_clock_was_behind() {
-        let saved = |name| Saved::named(name).unwrap();
-        let (reached, real, ahead) = (
-            saved("dui-20200101T000000Z-aa.backup"),
-            saved("dui-20200102T000000Z-aa.backup"),
-            saved("dui-29990101T000000Z-aa.backup"),
-        );
-        let (now, day) = (Instant::now(), Duration::from_secs(86_400));
+        let (now, minute) = (Instant::now(), Duration::from_secs(60));
+        let saved = |made| Saved {
+            made,
+            cluster: "aa".into(),
+        };
+        let wall = SystemTime::now();
+        let [reached, real, ahead] = [wall, wall - 30 * minute, wall + 600 * minute].map(saved);
         let mut schedule = Schedule {
             dir: PathBuf::new(),
             every: Duration::from_secs(3_600),
             keep: 2,
-            future: [(reached.clone(), now), (real.clone(), now + day)].into(),
+            future: [(reached.clone(), now), (real.clone(), now)].into(),
         };
         let all = [reached, real, ahead];
         schedule.note_future(&all);
