@@ -134,6 +134,11 @@ class Chart(unittest.TestCase):
                 with self.assertRaisesRegex(charts.Refused, "Raise stop.gracePeriod"):
                     objects(stop=stop)
 
+    def test_a_large_number_reaches_the_node_as_it_was_written(self):
+        chart = objects(settings={"DUI_QUOTA_BYTES": 536870912})
+        found = settings(pod(chart, "StatefulSet", "dui-manager"))
+        self.assertEqual(found["DUI_QUOTA_BYTES"], "536870912")
+
     def test_settings_cannot_make_a_stop_longer_than_the_grace_period(self):
         for name in "DUI_DRAIN", "DUI_LEAVE_TIMEOUT":
             with self.assertRaisesRegex(charts.Refused, f"settings.{name} .* Set stop.drain or stop.leave"):

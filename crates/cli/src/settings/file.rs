@@ -65,7 +65,8 @@ fn parse(text: &str) -> Result<Contents, Vec<(usize, String)>> {
     let line_at = |offset: usize| 1 + text[..offset].matches('\n').count();
     let table = DeTable::parse(text).map_err(|error| {
         let line = error.span().map_or(1, |span| line_at(span.start));
-        vec![(line, error.message().to_owned())]
+        let pasted = text.lines().nth(line - 1).and_then(pasted);
+        vec![(line, pasted.unwrap_or_else(|| error.message().to_owned()))]
     })?;
     let (mut lines, mut instances, mut problems) = (Vec::new(), Vec::new(), Vec::new());
     for (key, value) in table.get_ref() {
@@ -100,6 +101,32 @@ fn parse(text: &str) -> Result<Contents, Vec<(usize, String)>> {
         problems.sort();
         Err(problems)
     }
+}
+
+/// The cause, if a line has a character of a web page or a word processor where TOML takes none.
+fn pasted(line: &str) -> Option<String> {
+    let mut quote = None;
+    let mut outside = line.chars().filter(|it| {
+        match quote {
+            Some(open) if open == *it => quote = None,
+            None if matches!(it, '"' | '\'') => quote = Some(*it),
+            _ => {}
+        }
+        quote.is_none()
+    });
+    let found = outside.find(|it| *it == '#' || !it.is_ascii())?;
+    let (what, plain) = match found {
+        '‘'..='„' => ("a typographic quote", "\""),
+        '\u{200b}' | '\u{2060}' | '\u{feff}' => ("an invisible character", "nothing"),
+        '\u{a0}' | '\u{202f}' => ("a no-break space", "a plain space"),
+        _ if found.is_whitespace() => ("a special space", "a plain space"),
+        _ => return None,
+    };
+    let key = line.split('=').next().unwrap_or_default().trim();
+    Some(format!(
+        "{key}: the line has {what} (U+{:04X}): replace it with {plain}",
+        u32::from(found)
+    ))
 }
 
 /// Converts a TOML value to a string in command-line syntax. Returns `None` if the TOML type does
@@ -258,5 +285,21 @@ mod tests {
             problems[0].contains("/dev/zero") && problems[0].contains("256 KiB"),
             "{problems:?}"
         );
+    }
+
+    #[test]
+    fn a_pasted_character_and_a_quoted_number_are_named_with_their_field() {
+        for (text, said) in [
+            ("name\u{a0}= \"ann\"", "name: the line has a no-break space"),
+            ("name = \"é\"\u{a0}", "name: the line has a no-break space"),
+            ("name = “ann”", "name: the line has a typographic quote"),
+            (
+                "[[service]]\nname = \"a\"\nport = \"80\"",
+                "service: port: invalid type",
+            ),
+        ] {
+            let problems = parse(text).unwrap_err();
+            assert!(problems[0].1.starts_with(said), "{problems:?}");
+        }
     }
 }

@@ -29,7 +29,8 @@ pub(super) fn instances(tables: &Spanned<DeValue<'_>>) -> Result<Vec<Definition>
 }
 
 fn instance(table: &DeValue<'_>, earlier: &[Definition]) -> Result<Definition, String> {
-    let it: Definition = serde_json::from_value(json(table)).map_err(|why| why.to_string())?;
+    let it: Definition =
+        serde_path_to_error::deserialize(json(table)).map_err(|why| why.to_string())?;
     it.validate().map_err(|why| why.to_string())?;
     let id = it.id();
     if earlier.iter().any(|other| other.id() == id) {

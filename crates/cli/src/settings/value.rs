@@ -380,6 +380,7 @@ impl Value for Tagged {
             let (key, value) = item
                 .split_once('=')
                 .ok_or_else(|| unlike(Self::EXPECTED, item))?;
+            let (key, value) = (key.trim(), value.trim());
             if tags.insert(key.to_owned(), value.to_owned()).is_some() {
                 return Err(format!("'{key}' is given twice"));
             }
@@ -474,6 +475,7 @@ mod tests {
         let items = tag_items(",dc=Paris, France, a=1,2,b=,");
         assert_eq!(items, ["dc=Paris, France", "a=1,2", "b="]);
         assert!(Tagged::parse("France,a=1").is_err());
+        assert_eq!(Tagged::parse("a = 80"), Tagged::parse("a=80"));
     }
 
     #[test]

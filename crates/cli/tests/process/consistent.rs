@@ -122,6 +122,13 @@ fn a_file_for_etcdctl_is_a_transaction() {
     let bad = txn(&ann, "age(\"job\") = \"0\"\n");
     assert_eq!(bad.status.code(), Some(2));
     assert!(stderr(&bad).contains("line 1"), "{}", stderr(&bad));
+    for invalid in [
+        r#"{"success": [{"op": "put", "key": "a"}]}"#,
+        "\nput a 1\nput a 2\n",
+    ] {
+        let refused = txn(&ann, invalid);
+        assert_eq!(refused.status.code(), Some(2), "{}", stderr(&refused));
+    }
 }
 
 #[test]

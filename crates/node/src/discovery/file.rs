@@ -123,7 +123,8 @@ fn parse(text: &str, reach: &Reach) -> (Vec<SocketAddr>, Option<String>) {
     let (mut addresses, mut junk, mut junk_lines) = (Vec::new(), None, 0);
     // Some editors on Windows write a byte order mark at the beginning.
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    for (number, line) in text.lines().enumerate() {
+    let lines = text.lines().flat_map(|line| line.split('\r'));
+    for (number, line) in lines.enumerate() {
         let line = line.split('#').next().unwrap_or_default().trim();
         if line.is_empty() {
             continue;
@@ -185,6 +186,15 @@ mod tests {
             none.is_empty() && told.contains("does not speak IPv6"),
             "{told}"
         );
+    }
+
+    #[test]
+    fn a_comment_ends_with_any_line_end() {
+        for end in ["\r", "\n", "\r\n"] {
+            let text = ["# peers", "10.0.0.1", "junk", ""].join(end);
+            let (addresses, junk) = parse(&text, &reach());
+            assert!(addresses.len() == 1 && junk.unwrap().starts_with("line 3:"));
+        }
     }
 
     #[test]

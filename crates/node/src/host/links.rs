@@ -51,7 +51,7 @@ pub(crate) fn links() -> io::Result<Vec<Link>> {
             Err(nix::errno::Errno::EINTR) => continue,
             other => other?,
         };
-        if !read_answer(&buffer[..length], &mut links) {
+        if !read_answer(&buffer[..length], &mut links)? {
             return Ok(links);
         }
     }
@@ -74,6 +74,8 @@ const BUFFER_BYTES: usize = 1 << 16;
 const HEADER_BYTES: usize = 16;
 const LINK_BYTES: usize = 16;
 const REQUEST_DUMP: u16 = 0x1 | 0x300;
+const ERROR: u16 = 2;
+const DONE: u16 = 3;
 const NEW_LINK: u16 = 16;
 const GET_LINK: u16 = 18;
 const IFNAME: u16 = 3;
@@ -98,24 +100,27 @@ fn question() -> [u8; HEADER_BYTES + LINK_BYTES] {
 
 /// Parses one part of the kernel's netlink response into `links`. Returns `false` after the last
 /// part.
-fn read_answer(mut bytes: &[u8], links: &mut Vec<Link>) -> bool {
-    while let Some((length, rest)) = u32_at(bytes, 0).zip(bytes.get(HEADER_BYTES..)) {
-        let length = length as usize;
-        let Some(body) = length
-            .checked_sub(HEADER_BYTES)
-            .and_then(|length| rest.get(..length))
-        else {
-            return false;
-        };
-        // A message of any other type marks the end of the answer, or reports an error. So stop
-        // reading.
-        if u16_at(bytes, 4) != Some(NEW_LINK) {
-            return false;
+fn read_answer(mut bytes: &[u8], links: &mut Vec<Link>) -> io::Result<bool> {
+    let cut = || io::Error::new(io::ErrorKind::InvalidData, "netlink's answer is cut short");
+    loop {
+        let length = u32_at(bytes, 0).ok_or_else(cut)? as usize;
+        let body = bytes.get(HEADER_BYTES..length).ok_or_else(cut)?;
+        match u16_at(bytes, 4) {
+            Some(NEW_LINK) => links.extend(link(body)),
+            // Both begin with 0 or a negative error number.
+            Some(ERROR | DONE) => {
+                return match u32_at(body, 0).unwrap_or(0).cast_signed() {
+                    0 => Ok(false),
+                    error => Err(io::Error::from_raw_os_error(error.wrapping_neg())),
+                };
+            }
+            _ => {}
         }
-        links.extend(link(body));
         bytes = bytes.get(length.next_multiple_of(4)..).unwrap_or_default();
+        if bytes.is_empty() {
+            return Ok(true);
+        }
     }
-    !links.is_empty()
 }
 
 fn link(body: &[u8]) -> Option<Link> {
@@ -197,12 +202,30 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_is_cut_short_ends_the_reading() {
+    fn an_error_is_not_the_end_of_the_list() {
+        let last = |kind: u16, error: i32| {
+            let mut message = question();
+            message[4..6].copy_from_slice(&kind.to_ne_bytes());
+            message[HEADER_BYTES..][..4].copy_from_slice(&(-error).to_ne_bytes());
+            read_answer(&message, &mut Vec::new()).map_err(|it| it.raw_os_error())
+        };
+        assert_eq!(last(DONE, 0), Ok(false));
+        assert_eq!(
+            [last(DONE, 90), last(ERROR, 13)],
+            [Err(Some(90)), Err(Some(13))]
+        );
+    }
+
+    #[test]
+    fn an_answer_that_is_cut_short_is_an_error() {
         let mut links = Vec::new();
         let mut message = question().to_vec();
         message[4..6].copy_from_slice(&NEW_LINK.to_ne_bytes());
         for length in 0..message.len() {
-            assert!(!read_answer(&message[..length], &mut links), "{length}");
+            assert!(
+                read_answer(&message[..length], &mut links).is_err(),
+                "{length}"
+            );
         }
         // Test an attribute whose length is larger than the message, and an attribute with the
         // length 0.
@@ -212,7 +235,7 @@ mod tests {
             message.extend(IFNAME.to_ne_bytes());
             let length = message.len() as u32;
             message[..4].copy_from_slice(&length.to_ne_bytes());
-            read_answer(&message, &mut links);
+            read_answer(&message, &mut links).unwrap();
             assert_eq!(links.pop(), Some(Link::default()), "{claimed}");
         }
     }

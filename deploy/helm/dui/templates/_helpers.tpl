@@ -173,7 +173,8 @@ spec:
         {{- end }}
         {{- range $name, $value := $root.Values.settings }}
         - name: {{ $name }}
-          value: {{ $value | quote }}
+          {{- /* Helm reads numbers as floats, and would print 5.36870912e+08. */}}
+          value: {{ ternary (toJson $value) $value (kindIs "float64" $value) | quote }}
         {{- end }}
       ports:
         - {name: client, containerPort: 7777, protocol: TCP}

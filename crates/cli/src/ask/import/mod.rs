@@ -3,6 +3,7 @@
 //! `split` finds the records in the file, `record` reads each of them, and `store` writes them in
 //! batches. The import stops at the first record that is not a valid entry.
 
+mod bounded;
 mod record;
 mod split;
 mod store;

@@ -8,7 +8,7 @@
 //! | Consul | `flags` | text | base64 |
 //! | dui | neither | `key` or `key_base64` | `value` or `value_base64` |
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use base64::Engine;
@@ -19,6 +19,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
+use super::bounded::{Names, Scalar};
 use super::split::{Kind, Piece};
 use crate::text_file::utf8;
 use crate::time::parse_duration;
@@ -31,6 +32,20 @@ const OF_THE_WRITE: [&str; 6] = [
     "updated_by",
     "revision",
     "create_revision",
+];
+/// The fields of [`Fields`].
+const KNOWN: [&str; 11] = [
+    "key",
+    "key_base64",
+    "value",
+    "value_base64",
+    "content_type",
+    "ttl_ms",
+    "ttl",
+    "lease",
+    "flags",
+    "mod_revision",
+    "more",
 ];
 /// The most unknown fields that a warning names, and the most characters of each name.
 const NAMES_MAX: usize = 16;
@@ -88,28 +103,27 @@ impl Losses {
 }
 
 #[derive(Deserialize)]
-#[serde(expecting = "an object with a key and a value")]
 struct Fields {
     key: Option<String>,
     key_base64: Option<Binary>,
     value: Option<String>,
     value_base64: Option<Binary>,
     content_type: Option<String>,
-    ttl_ms: Option<u64>,
-    ttl: Option<Value>,
-    lease: Option<Value>,
-    flags: Option<Value>,
+    ttl_ms: Option<Scalar>,
+    ttl: Option<Scalar>,
+    lease: Option<Scalar>,
+    flags: Option<Scalar>,
     mod_revision: Option<IgnoredAny>,
-    more: Option<Value>,
-    #[serde(flatten)]
-    others: BTreeMap<String, IgnoredAny>,
+    more: Option<Scalar>,
+    #[serde(skip)]
+    others: BTreeSet<String>,
 }
 
 /// Reads a piece of the file. Returns `None` for the part of etcd's answer that has no entry.
 pub(super) fn parse(piece: &Piece, losses: &mut Losses) -> Result<Option<Record>, String> {
     piece.check()?;
     let json = utf8(piece.json.trim_ascii_end(), piece.line)?;
-    let mut fields: Fields = serde_json::from_str(json).map_err(|error| {
+    let located = |error: &serde_json::Error| {
         // The parser counts lines from the start of the piece.
         let text = error.to_string();
         let what = text.split(" at line ").next().unwrap_or_default();
@@ -117,16 +131,24 @@ pub(super) fn parse(piece: &Piece, losses: &mut Losses) -> Result<Option<Record>
             0 | 1 => format!("{what}, at character {}", error.column()),
             line => format!("{what}, in line {}", piece.line + line - 1),
         }
+    };
+    let Names(names) = serde_json::from_str(json).map_err(|error| located(&error))?;
+    let fields = serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_str(json));
+    let mut fields: Fields = fields.map_err(|error| match error.path().iter().next() {
+        Some(field) => format!("{field}: {}", located(error.inner())),
+        None => located(error.inner()),
     })?;
+    fields.others = names;
+    fields.others.retain(|name| !KNOWN.contains(&name.as_str()));
     // If etcd finds no key, its answer has only the header.
     let is_answer = fields.key.is_none()
-        && fields.others.contains_key("header")
+        && fields.others.contains("header")
         && fields
             .others
-            .keys()
+            .iter()
             .all(|name| name == "header" || name == "count");
     if piece.kind == Kind::EtcdRest || is_answer {
-        losses.more |= fields.more == Some(Value::Bool(true));
+        losses.more |= fields.more.as_deref() == Some(&Value::Bool(true));
         return Ok(None);
     }
     let (key, value) = fields.key_and_value(piece.kind)?;
@@ -181,9 +203,14 @@ impl Fields {
     }
 
     fn ttl_ms(&self) -> Result<Option<u64>, String> {
-        let (name, ttl) = match (self.ttl_ms, &self.ttl) {
+        let (name, ttl) = match (self.ttl_ms.as_deref(), self.ttl.as_deref()) {
             (None, None) => return Ok(None),
-            (Some(ms), _) => ("ttl_ms must be at least 1", Duration::from_millis(ms)),
+            (Some(ms), _) => {
+                // Some tools write every number as a float.
+                let ms = ms.as_f64().filter(|ms| ms.fract() == 0.0);
+                let ms = ms.ok_or("ttl_ms must be a whole number")? as u64;
+                ("ttl_ms must be at least 1", Duration::from_millis(ms))
+            }
             (None, Some(ttl)) if ttl == "" => return Ok(None),
             (None, Some(ttl)) => {
                 let ttl = ttl.as_str().and_then(parse_duration);
@@ -200,7 +227,7 @@ impl Fields {
     /// dui writes the id of a lease in hexadecimal digits, and `etcdctl` as a number. The ids in
     /// records of etcd are never used, because these records have no time to live.
     fn lease(&self) -> Option<i64> {
-        let id = match self.lease.as_ref()? {
+        let id = match self.lease.as_deref()? {
             Value::String(id) if self.mod_revision.is_some() => id.parse().ok(),
             Value::String(id) => u64::from_str_radix(id, 16).ok().map(u64::cast_signed),
             id => id.as_i64(),
@@ -209,7 +236,7 @@ impl Fields {
     }
 
     fn ignored(&self) -> impl Iterator<Item = &str> {
-        let has_lease = self.lease.as_ref().is_some_and(|lease| *lease != 0);
+        let has_lease = self.lease.as_deref().is_some_and(|lease| *lease != 0);
         let unused = [
             ("flags", self.flags.is_some() && self.flags() != Some(0.0)),
             ("lease", has_lease && self.lease().is_none()),
@@ -217,7 +244,7 @@ impl Fields {
             ("ttl", self.ttl.is_some() && self.ttl_ms.is_some()),
         ];
         let unused = unused.into_iter().filter(|(_, is)| *is);
-        let others = self.others.keys().map(String::as_str);
+        let others = self.others.iter().map(String::as_str);
         let others = others.filter(|name| !OF_THE_WRITE.contains(name));
         others.chain(unused.map(|(name, _)| name))
     }
@@ -285,6 +312,21 @@ mod tests {
         assert_eq!(warnings[0], "these fields are ignored: 'colour', 'flags'");
         assert!(warnings[1].starts_with("1 of the entries had a lease"));
         assert!(warnings[2].contains("--limit"));
+    }
+
+    #[test]
+    fn a_float_can_be_a_ttl_and_a_wrong_field_is_named() {
+        let with = |field| read(format!(r#"{{"key":"a","value":"",{field}}}"#));
+        let ttl_ms = with(r#""ttl_ms":6000000.0"#).unwrap().0[0].ttl_ms;
+        assert_eq!(ttl_ms, Some(6_000_000));
+        for (field, told) in [
+            (r#""ttl_ms":0.5"#, "ttl_ms must be a whole"),
+            (r#""ttl_ms":-1"#, "ttl_ms must be at least"),
+            (r#""ttl_ms":[1]"#, "ttl_ms must be a whole"),
+            (r#""content_type":7"#, "content_type: invalid type"),
+        ] {
+            assert!(with(field).unwrap_err().starts_with(told), "{field}");
+        }
     }
 
     #[test]

@@ -11,6 +11,7 @@ mod words;
 
 use std::io::ErrorKind;
 
+use dui_client::Error;
 use serde_json::Value;
 
 use self::done::Done;
@@ -49,11 +50,29 @@ pub(crate) async fn txn(args: TxnArgs) -> Result<u8, Failure> {
     }
     let client = client(&args.ask)?;
     let done = match &txn.ours {
-        Some(ours) => Done::from(client.txn(ours).await?),
-        None => Done::of_etcd(&txn.etcd, client.etcd_txn(&txn.etcd).await?),
+        Some(ours) => Done::from(client.txn(ours).await.map_err(refused)?),
+        None => Done::of_etcd(
+            &txn.etcd,
+            client.etcd_txn(&txn.etcd).await.map_err(refused)?,
+        ),
     };
     Screen::stdout().answer(args.json, &done, || for_people(&done))?;
     Ok(if done.succeeded { 0 } else { FAILED })
+}
+
+/// A transaction that the node finds invalid must not look like one with a false condition.
+fn refused(error: Error) -> Failure {
+    const INVALID_ARGUMENT: i32 = 3;
+    let is_invalid = match &error {
+        Error::Problem(problem) => matches!(problem.status, 400 | 413),
+        Error::Etcd { code, .. } => *code == INVALID_ARGUMENT,
+        _ => false,
+    };
+    let failure = Failure::from(error);
+    match is_invalid {
+        true => Failure::usage(failure.text),
+        false => failure,
+    }
 }
 
 fn parse(text: &str) -> Result<Parsed, String> {
