@@ -56,13 +56,10 @@ pub(crate) async fn answer_queries(node: Handle, command: String, mut signals: S
 
 async fn answer(command: String, query: Query, failures: Arc<Failures>) {
     let job = Job {
-        command: parent::child(["sh", "-c", &command]),
+        command: parent::of_node(&command),
         variables: vec![
             ("DUI_QUERY", query.name.clone()),
             ("DUI_QUERY_FROM", query.from.to_string()),
-            // The command must not get the cluster key, so clear `DUI_KEY`. dui treats an empty
-            // `DUI_KEY` as not set.
-            ("DUI_KEY", String::new()),
         ],
         input: query.payload.clone(),
         time_max: query.time_left(),

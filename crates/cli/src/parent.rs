@@ -46,6 +46,13 @@ pub(crate) fn child(command: impl IntoIterator<Item: AsRef<OsStr>>) -> Command {
     child
 }
 
+/// Builds the child of a node that runs a script. It does not get the cluster key.
+pub(crate) fn of_node(script: &str) -> Command {
+    let mut child = child(["sh", "-c", script]);
+    child.env_remove("DUI_KEY");
+    child
+}
+
 /// Replaces this process with the command (`exec`). Returns only if that fails. `files`
 /// is the soft limit of open files for the command.
 pub(crate) fn become_command(parent: i32, files: Option<u64>, command: &[OsString]) -> Failure {

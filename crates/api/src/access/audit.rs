@@ -3,10 +3,14 @@
 //! The log line shows the client that sent the command, and the result of the command. If the
 //! client disconnects before the response, the line says that the result is unknown. In this case
 //! the node may still execute the command.
+//!
+//! A client can put a secret anywhere into its request. So a log line holds only what the node
+//! itself reads: of a URL, the path and the parameters of commands.
 
 use std::net::IpAddr;
 
 use axum::extract::Request;
+use axum::http::Uri;
 use axum::response::Response;
 
 use crate::access::auth::Principal;
@@ -15,6 +19,19 @@ use crate::exchange::refusal::Refusal;
 
 /// How many characters of a request are logged.
 const REQUEST_CHARS_MAX: usize = 256;
+/// The parameters of the commands.
+const LOGGED: [&str; 10] = [
+    "abandon_bootstrap",
+    "abandon_founding",
+    "force",
+    "join",
+    "min_revision",
+    "quorum",
+    "rename",
+    "reset",
+    "shared",
+    "to",
+];
 
 /// A command in progress. Its log line is written when this value is dropped.
 #[derive(Debug)]
@@ -33,7 +50,7 @@ pub(crate) struct Command {
 impl Command {
     /// Creates the audit record for the command in this request.
     pub(crate) fn new(name: &'static str, client: Principal, request: &Request) -> Self {
-        let text = format!("{} {}", request.method(), request.uri());
+        let text = format!("{} {}", request.method(), logged(request.uri()));
         Self {
             name,
             client,
@@ -55,11 +72,37 @@ impl Command {
     }
 }
 
+fn logged(uri: &Uri) -> String {
+    let Some(query) = uri.query() else {
+        return uri.path().into();
+    };
+    let is_logged = |pair: &str| {
+        pair.split('=')
+            .next()
+            .is_some_and(|it| LOGGED.contains(&it))
+    };
+    let pairs = query
+        .split(['&', ';'])
+        .map(|it| if is_logged(it) { it } else { "…" });
+    format!("{}?{}", uri.path(), pairs.collect::<Vec<_>>().join("&"))
+}
+
 impl Drop for Command {
     fn drop(&mut self) {
         tracing::info!(
             target: "dui", event = "audit", command = self.name, principal = self.client.name(),
             address = self.address.map(display), request = self.request, result = self.result,
         );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_secret_in_a_url_is_not_logged() {
+        let uri = Uri::from_static("http://ann:secret@a/v1/leader?token=secret&to=bo;secret&force");
+        assert_eq!(logged(&uri), "/v1/leader?…&to=bo&…&force");
     }
 }

@@ -56,7 +56,7 @@ fn run_command(
     time_max: Duration,
 ) -> Pin<Box<dyn Future<Output = Outcome> + Send>> {
     let job = Job {
-        command: parent::child(["sh", "-c", &format!("exec >/dev/null 2>&1\n{command}")]),
+        command: parent::of_node(&format!("exec >/dev/null 2>&1\n{command}")),
         variables: Vec::new(),
         input: Vec::new(),
         time_max,

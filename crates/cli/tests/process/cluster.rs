@@ -145,6 +145,10 @@ impl Node {
         let mut shell = Command::new("sh");
         shell.args(["-c", "trap '' HUP; exec \"$@\"", "sh"]);
         shell.arg(run.get_program()).args(run.get_args());
+        shell.envs(
+            run.get_envs()
+                .filter_map(|(name, value)| Some((name, value?))),
+        );
         Self::start(&mut shell)
     }
 

@@ -11,7 +11,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::json;
 
-use crate::cluster::{Cluster, Node, dui, eventually, stderr, stdout};
+use crate::cluster::{Cluster, Node, dui, eventually, output, stderr, stdout};
 use crate::lookup::{DNS, explains, http, ports, query, resolves, succeeds};
 
 /// A command of dui that runs in the background, and is killed with this value.
@@ -270,16 +270,17 @@ fn the_settings_file_has_instances_with_commands_and_is_read_again() {
     let path = dir.path().join("dui.toml");
     let write = |port: u16, code: u8| {
         let text = format!(
-            "[[service]]\nname = 'job'\nport = {port}\nchecks = [{{ command = 'echo secret; exit {code}' }}]"
+            "[[service]]\nname = 'job'\nport = {port}\nchecks = [{{ command = 'echo secret; exit {code}${{DUI_KEY:+9}}' }}]"
         );
         std::fs::write(&path, text).unwrap();
     };
     write(1, 0);
-    let ann = Node::start_without_terminal(&cluster.run(&[
-        "--dns-port=0",
-        "--config",
-        path.to_str().unwrap(),
-    ]));
+    let mut run = cluster.run(&["--dns-port=0", "--config", path.to_str().unwrap()]);
+    run.env(
+        "DUI_KEY",
+        stdout(&output(dui().args(["keys", "generate"]))).trim(),
+    );
+    let ann = Node::start_without_terminal(&run);
     resolves(&ann, "job.service.dui", &[1]);
     assert!(stderr(&ann.ask(&["service", "deregister", "job-1"])).contains("settings file"));
     write(2, 1);
