@@ -173,6 +173,17 @@ class Views(Story):
                 expect(tab.page.locator("main img, main b")).to_have_count(0)
         self.assertIsNone(tab.page.evaluate("window.pwned"))
 
+    def test_a_direction_control_is_spelled_out_in_every_view(self):
+        scene, text = Scene(self.stage, managers=1), "w-\u202ebd-tset"
+        scene.register(scene.first, "web", 80, id=text, tags=[text])
+        scene.put("consistent", "k", text)
+        scene.first.post(f"/v1/locks/job/acquire?lease={scene.lease()}", text.encode())
+        tab = self.tab()
+        for view in "services?name=web", "entries/consistent?key=k", "locks":
+            with self.subTest(view):
+                shows(tab.open(scene.first, view), "w-\\u{202e}bd-tset")
+                self.assertNotIn("\u202e", tab.page.locator("main").inner_text())
+
 
 class Failures(Story):
     def test_a_killed_leader_its_successor_and_a_lost_quorum_appear_without_a_reload(self):

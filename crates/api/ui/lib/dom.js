@@ -1,6 +1,11 @@
 // DOM: views describe the page, and `patch` changes only what differs. So focus, selection and
 // scrolling survive a live update. Nothing here parses markup: a string can only become a text node.
+// No string can reorder or hide the text around it either.
 
+import {unhidden} from "./format.js";
+
+/** The attributes that people read. */
+const READ = ["title", "aria-label", "placeholder"];
 const SVG = "http://www.w3.org/2000/svg";
 
 /** What each element was last drawn from. @type {WeakMap<Node, Tag>} */
@@ -27,6 +32,7 @@ export function h(selector, attributes = {}, ...children) {
 function flat(content) {
   if (Array.isArray(content)) return content.flatMap(flat);
   if (typeof content === "number") return [String(content)];
+  if (typeof content === "string") return content ? [unhidden(content)] : [];
   return content ? [content] : [];
 }
 
@@ -87,6 +93,7 @@ function update(element, tag) {
     if (name.startsWith("on")) Reflect.set(element, name, value || null);
     else if (name === "value") Reflect.get(element, name) === value || Reflect.set(element, name, value);
     else if (value === null || value === undefined || value === false) element.removeAttribute(name);
+    else if (READ.includes(name)) element.setAttribute(name, unhidden(String(value)));
     else element.setAttribute(name, value === true ? "" : String(value));
   }
   drawn.set(element, tag);

@@ -40,12 +40,23 @@ export function time(moment) {
   return isToday ? CLOCK.format(date) : `${DAY.format(date)} ${CLOCK.format(date)}`;
 }
 
+/** @param {string} character */
+const spelled = character => `\\u{${character.charCodeAt(0).toString(16)}}`;
+
 /**
- * Spells out the characters that would hide or reorder parts of a name.
+ * Spells out the characters that would hide or reorder text. `patch` does this for all that it draws.
+ * @param {string} text
+ */
+export function unhidden(text) {
+  return text.replace(/[\p{Bidi_Control}\u200b\ufeff]/gu, spelled);
+}
+
+/**
+ * Spells out the control characters of a name, such as line ends. A value keeps them.
  * @param {string} text
  */
 export function visible(text) {
-  return text.replace(/[\p{Cc}\p{Bidi_Control}\u200b\ufeff]/gu, it => `\\u{${it.charCodeAt(0).toString(16)}}`);
+  return text.replace(/\p{Cc}/gu, spelled);
 }
 
 /**
