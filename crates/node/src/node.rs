@@ -193,7 +193,6 @@ impl Node {
         let shared_syncs = data_dir.as_ref().map(|dir| dir.entries.syncs());
         let progress = data_dir.as_ref().map(|dir| dir.entries.progress());
         let (had_log, expects) = (written.group.is_some(), options.expect.is_some());
-        let monitor = Monitor::new(had_log, expects, progress.unwrap_or_default());
         let kit = Kit::of(&options);
         let setup = Setup {
             me: id,
@@ -248,7 +247,8 @@ impl Node {
         let budget = Budget::new(usize::try_from(options.request_bytes_max).unwrap_or(usize::MAX));
         let rpc_server = RpcServer::new(setup.cluster.clone(), prover.clone(), budget.clone());
         let rpc_server = Arc::new(rpc_server);
-        let tunnels = rpc_server.tunnels();
+        let (tunnels, port) = (rpc_server.tunnels(), rpc_server.port().clone());
+        let monitor = Monitor::new(had_log, expects, progress.unwrap_or_default(), port);
         let (streams, stream_events) =
             Streams::new(location.bind(), security.clone(), rpc_server.clone());
         let history = Arc::new(History::default());

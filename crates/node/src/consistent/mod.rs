@@ -26,6 +26,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::handle::Handle;
+use crate::limits::peer_port::Purpose;
 pub use crate::query::CLIENT_URL_QUERY;
 use crate::rpc::Kind;
 pub use crate::streams::Tunnel;
@@ -129,7 +130,7 @@ impl Consistent {
     /// The reason why that node cannot be reached.
     pub async fn connect(&self, to: NodeId) -> Result<Tunnel, String> {
         let rpc = self.0.rpc.as_ref().ok_or("this node only diagnoses")?;
-        rpc.tunnel(Kind::Tunnel, to)
+        rpc.tunnel(Kind::Tunnel, Purpose::Requests, to)
             .await
             .map_err(|unreached| unreached.0)
     }

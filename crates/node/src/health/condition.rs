@@ -194,6 +194,9 @@ kinds! {
          programs have lost. The condition ends after an hour, or with a restart of this manager";
     FewVoters = "few_voters",
         "start more managers, or run \"dui managers promote\" for a demoted one";
+    PeerPortFull = "peer_port_full",
+        "raise the hard limit of open files (ulimit -n), and restart the node. The port gets a \
+         quarter of them, and each worker with clients needs a stream to the leader";
 }
 
 impl Kind {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::condition::StoreUse;
+use crate::limits::peer_port::Fill;
 use crate::managers::Copies;
 
 /// What a node observes at one moment.
@@ -21,6 +22,7 @@ pub(super) struct Facts {
     pub(super) replica: Option<Replica>,
     pub(super) shared: Shared,
     pub(super) disk: Disk,
+    pub(super) peer_port: Fill,
     /// For how long the certificate of the client port stays valid. Zero if it has expired.
     pub(super) certificate_left: Option<Duration>,
 }

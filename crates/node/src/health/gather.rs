@@ -56,6 +56,7 @@ impl Handle {
             .map(|since| clock::mono().saturating_sub(since));
         facts.leaving |= notes.draining;
         facts.certificate_left = notes.certificate_expiry.map(left);
+        facts.peer_port = self.monitor.peer_port.fill();
         facts.shared.write_error = writer.error();
         facts.disk = Disk {
             exists: self.data_dir().is_some(),

@@ -12,6 +12,7 @@ use dui_disk::SPARE_BYTES;
 use super::condition::Severity::{Critical, Info, Warning};
 use super::condition::{Condition, Kind, Severity, StoreUse};
 use super::facts::{Facts, Log, Past, Replica, Seat, Shared};
+use crate::limits::peer_port::Fill;
 use crate::managers::Copies;
 
 /// For how long a node that was ready stays ready during an election.
@@ -48,12 +49,27 @@ pub(super) fn judge(facts: &Facts, past: &Past) -> Vec<Condition> {
         found.push(Kind::LeaderWithoutApi.of(Info, cause));
     }
     found.extend(shared(&facts.shared));
+    found.extend(peer_port(facts.peer_port));
     found.extend(facts.certificate_left.and_then(certificate));
     for condition in &mut found {
         condition.node.clone_from(&facts.name);
     }
     found.sort_by_key(|it| Reverse(it.severity));
     found
+}
+
+fn peer_port(
+    Fill {
+        busy,
+        total,
+        has_refused,
+    }: Fill,
+) -> Option<Condition> {
+    let used = format!("other nodes use {busy} of the {total} streams of the peer port");
+    match has_refused {
+        true => Some(Kind::PeerPortFull.of(Critical, used + ", and further ones were refused")),
+        false => (busy > total / 3 * 2).then(|| Kind::PeerPortFull.of(Warning, used)),
+    }
 }
 
 fn life(facts: &Facts, past: &Past) -> Option<Condition> {

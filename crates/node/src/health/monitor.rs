@@ -1,6 +1,6 @@
 //! Monitor: the state of the health model that all handles of a node share.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
 use dui_core::{LeaderNews, Mono};
@@ -10,6 +10,7 @@ use super::facts::Facts;
 use super::memory::{Change, Memory};
 use crate::clock;
 use crate::entries::Progress;
+use crate::limits::peer_port::PeerPort;
 
 /// See the [module](self). No lock is held during I/O.
 #[derive(Debug)]
@@ -17,6 +18,7 @@ pub(crate) struct Monitor {
     /// Whether this manager started with the log of an earlier run.
     pub(super) had_log: bool,
     pub(super) shared_writer: Progress,
+    pub(super) peer_port: Arc<PeerPort>,
     memory: Mutex<Memory>,
     notes: Mutex<Notes>,
 }
@@ -37,10 +39,16 @@ pub(super) struct Notes {
 
 impl Monitor {
     /// `expects` says whether the node runs with `--expect`.
-    pub(crate) fn new(had_log: bool, expects: bool, shared_writer: Progress) -> Self {
+    pub(crate) fn new(
+        had_log: bool,
+        expects: bool,
+        shared_writer: Progress,
+        peer_port: Arc<PeerPort>,
+    ) -> Self {
         Self {
             had_log,
             shared_writer,
+            peer_port,
             memory: Mutex::new(Memory::new(clock::mono(), !had_log && !expects)),
             notes: Mutex::default(),
         }

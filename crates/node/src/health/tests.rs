@@ -203,6 +203,10 @@ fn what_all_nodes_can_have_at_once_leaves_them_ready() {
     check("few_voters", |it| {
         (it.facts.cluster.expect, it.facts.cluster.voters_max) = (Some(5), 5)
     });
+    check("peer_port_full", |it| it.facts.peer_port.has_refused = true);
+    check("peer_port_full", |it| {
+        (it.facts.peer_port.busy, it.facts.peer_port.total) = (21, 32)
+    });
     check("nospace", |it| it.replica().alarm = true);
     check("store_nearly_full", |it| it.replica().store.bytes = 81);
     check("snapshot_failing", |it| {

@@ -20,7 +20,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::Notify;
@@ -61,6 +61,7 @@ struct Shared {
     bounds: Bounds,
     began: Instant,
     table: Mutex<Table>,
+    busy: AtomicUsize,
 }
 
 #[derive(Debug, Default)]
@@ -99,12 +100,18 @@ impl Admission {
             bounds,
             began: Instant::now(),
             table: Mutex::default(),
+            busy: AtomicUsize::new(0),
         }))
     }
 
     /// The number of connections.
     pub fn count(&self) -> usize {
         self.lock().total
+    }
+
+    /// The number of connections that no new one can replace.
+    pub(crate) fn busy(&self) -> usize {
+        self.0.busy.load(Ordering::Relaxed)
     }
 
     /// Accepts a connection from `ip`. The new connection is marked as waiting for its client. If a
@@ -218,14 +225,18 @@ impl Admitted {
     /// Marks this connection as busy: the node is processing its request. A busy connection
     /// is not replaced.
     pub fn works(&self) {
-        self.state.waits_since.store(WORKING, Ordering::Relaxed);
+        if self.state.waits_since.swap(WORKING, Ordering::Relaxed) != WORKING {
+            self.admission.0.busy.fetch_add(1, Ordering::Relaxed);
+        }
     }
 
     /// Records that the connection is waiting for its client.
     pub fn waits(&self) {
         if self.state.waits_since() == WORKING {
             let now = self.admission.now();
-            self.state.waits_since.store(now, Ordering::Relaxed);
+            if self.state.waits_since.swap(now, Ordering::Relaxed) == WORKING {
+                self.admission.0.busy.fetch_sub(1, Ordering::Relaxed);
+            }
         }
     }
 
@@ -266,6 +277,7 @@ impl Admitted {
 
 impl Drop for Admitted {
     fn drop(&mut self) {
+        self.waits();
         let consumer = self.consumer.get_mut();
         let consumer = consumer.unwrap_or_else(PoisonError::into_inner);
         // The connection may already be missing from the table, because a new connection has

@@ -12,7 +12,6 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 /// The largest number of file descriptors that are reserved for the node itself. This is more than
 /// any node needs for its own files and sockets.
 const OWN_MAX: usize = 1_024;
-const PEERS_MAX: usize = 1_024;
 const PROBES_MAX: usize = 256;
 /// The limit for client connections. Each connection takes tens of kilobytes of memory.
 const CLIENTS_MAX: usize = 16_384;
@@ -40,7 +39,7 @@ impl Descriptors {
 
     fn of(limit: usize) -> Self {
         let rest = limit - (limit / 4).min(OWN_MAX);
-        let peers = (rest / 3).min(PEERS_MAX);
+        let peers = rest / 3;
         let probes = (rest / 6).min(PROBES_MAX);
         Self {
             clients: (rest - peers - probes).min(CLIENTS_MAX),
@@ -88,7 +87,7 @@ mod tests {
         let large = Descriptors {
             clients: 16_384,
             probes: 256,
-            peers: 1_024,
+            peers: 174_421,
         };
         assert_eq!(Descriptors::of(524_288), large);
     }

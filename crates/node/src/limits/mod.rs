@@ -7,4 +7,5 @@ pub(crate) mod descriptors;
 pub(crate) mod lane;
 pub(crate) mod pace;
 mod passes;
+pub(crate) mod peer_port;
 pub(crate) mod shares;

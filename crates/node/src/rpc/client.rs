@@ -20,6 +20,7 @@ use super::proof::{Prover, Shown};
 use super::silence::Standing;
 use super::{Hello, Kind};
 use crate::limits::budget::Budget;
+use crate::limits::peer_port::Purpose;
 use crate::streams::{Sealing, Tunnel, Unsecured, connect, hear, say};
 
 /// Sends requests to other nodes. Clones are cheap.
@@ -94,7 +95,12 @@ impl RpcClient {
 
     /// Opens a tunnel to another node. If no program on that node accepts tunnels, that node closes
     /// the tunnel. Tunnels carry the tokens of clients, so under a demand they lead only to managers.
-    pub(crate) async fn tunnel(&self, kind: Kind, to: NodeId) -> Result<Tunnel, Unreached> {
+    pub(crate) async fn tunnel(
+        &self,
+        kind: Kind,
+        purpose: Purpose,
+        to: NodeId,
+    ) -> Result<Tunnel, Unreached> {
         let shared = self.0.clone();
         let ends = shared.ends(to).await?;
         let has_signed = shared.prover.security.managers.borrow().signer().is_some();
@@ -102,7 +108,7 @@ impl RpcClient {
             socket,
             sealing,
             shown,
-        } = shared.greet(kind, to, ends, true).await?;
+        } = shared.greet((kind, purpose), to, ends, true).await?;
         let key = sealing.key();
         let (tunnel, dropped) = Tunnel::new(to, shown.is_manager(), socket, sealing);
         tokio::spawn(async move {
@@ -192,7 +198,9 @@ impl Shared {
             socket,
             sealing,
             shown,
-        } = self.greet(Kind::Rpc, to, ends, to_manager).await?;
+        } = self
+            .greet((Kind::Rpc, Purpose::Untold), to, ends, to_manager)
+            .await?;
         let (key, prover) = (sealing.key(), self.prover.clone());
         let key_removed = async move {
             tokio::select! {
@@ -212,7 +220,7 @@ impl Shared {
     /// callee proves the managers' key.
     async fn greet(
         &self,
-        kind: Kind,
+        (kind, purpose): (Kind, Purpose),
         to: NodeId,
         ends: (SocketAddr, SocketAddr),
         to_manager: bool,
@@ -225,6 +233,7 @@ impl Shared {
         let hello = Hello {
             proof: prover.prove(&sealing, Side::Caller),
             wants_proof,
+            purpose: purpose.into(),
             ..Hello::new(&self.cluster, prover.me, to)
         };
         let said = say(&socket, &mut sealing, hello.frame(kind)).await;

@@ -32,6 +32,8 @@ use std::time::Duration;
 use dui_core::{ClusterName, NodeId};
 use prost::Message;
 
+use crate::limits::peer_port::Purpose;
+
 pub(crate) use client::RpcClient;
 pub(crate) use original::runs_at;
 pub(crate) use proof::Prover;
@@ -60,6 +62,10 @@ const UNCOUNTED_BYTES: usize = 4 << 10;
 
 const MARK: u8 = 0;
 
+/// The first byte that a node sends on a link: it accepts the link, or its port is too full.
+pub(crate) const LINK_ACCEPTED: u8 = 1;
+pub(crate) const LINK_REFUSED: u8 = 2;
+
 /// The purpose of a connection. A node closes any connection of an unknown kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -86,6 +92,9 @@ struct Hello {
     /// Whether the caller waits for the callee's proof.
     #[prost(bool, tag = "5")]
     wants_proof: bool,
+    /// Why the caller opens a link.
+    #[prost(enumeration = "Purpose", tag = "6")]
+    purpose: i32,
 }
 
 impl Hello {

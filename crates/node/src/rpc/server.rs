@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dui_core::managers_key::Side;
-use dui_core::{ClusterName, NodeId, Unsigned};
+use dui_core::{ClusterName, NodeId, Role, Unsigned};
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{timeout, timeout_at};
@@ -15,8 +16,11 @@ use tokio::time::{timeout, timeout_at};
 use super::assembly::Assembly;
 use super::proof::{Prover, Shown};
 use super::tunnels::Tunnels;
-use super::{Kind, MARK, OPEN_MAX, QUEUE_FRAMES_MAX, UNCOUNTED_BYTES, caller, parts};
+use super::{Kind, LINK_REFUSED, MARK, OPEN_MAX, QUEUE_FRAMES_MAX, UNCOUNTED_BYTES, caller, parts};
+use crate::limits::admission::Admitted;
 use crate::limits::budget::{Account, Budget};
+use crate::limits::descriptors::Descriptors;
+use crate::limits::peer_port::{PeerPort, Purpose};
 use crate::query::QUERY_TIME_MAX;
 use crate::streams::{Sealing, StreamEvent, Tunnel, carry, say};
 
@@ -54,6 +58,7 @@ pub(crate) struct RpcServer {
     links: Arc<Tunnels>,
     /// The memory budget for requests and their responses.
     budget: Budget,
+    port: Arc<PeerPort>,
 }
 
 impl RpcServer {
@@ -65,7 +70,13 @@ impl RpcServer {
             tunnels: Arc::default(),
             links: Arc::default(),
             budget,
+            port: PeerPort::new(Descriptors::of_process().peers).into(),
         }
+    }
+
+    /// The limits of the port at which the connections arrive.
+    pub(crate) fn port(&self) -> &Arc<PeerPort> {
+        &self.port
     }
 
     /// The tunnels that other nodes have opened to this node.
@@ -87,9 +98,9 @@ impl RpcServer {
     /// Serves a connection until it ends. `hello` is its first frame.
     pub(crate) async fn serve(
         &self,
-        socket: TcpStream,
+        (socket, mut sealing): (TcpStream, Sealing),
         address: SocketAddr,
-        mut sealing: Sealing,
+        admitted: &Admitted,
         hello: &[u8],
     ) {
         let prover = &self.prover;
@@ -99,6 +110,10 @@ impl RpcServer {
         let Some(shown) = prover.check(&sealing, Side::Caller, from, &hello.proof) else {
             return prover.refuse(Unsigned::Signature, address).await;
         };
+        // Until it is judged, a link must not count against those that arrive with it.
+        if kind != Kind::Rpc {
+            admitted.waits();
+        }
         let serving = async {
             if hello.wants_proof {
                 let proof = prover.prove(&sealing, Side::Callee);
@@ -106,26 +121,59 @@ impl RpcServer {
                     return;
                 }
             }
+            let is_manager = shown.is_manager() || self.seems_manager(from).await;
             let queue = match kind {
-                Kind::Rpc => return self.answer((from, address, shown), socket, sealing).await,
+                Kind::Rpc => {
+                    let idle = (!is_manager).then_some(admitted);
+                    return self
+                        .answer((from, address, shown), socket, sealing, idle)
+                        .await;
+                }
                 Kind::Link => &self.links,
                 Kind::Tunnel => &self.tunnels,
             };
-            let tunnel = Tunnel::new(from, shown.is_manager(), socket, sealing);
-            queue.carry(tunnel).await;
+            let mut tunnel = Tunnel::new(from, shown.is_manager(), socket, sealing);
+            admitted.works();
+            if let Some(replaced) = self.port.keep_link(hello.purpose(), is_manager) {
+                return tokio::select! {
+                    () = queue.carry(tunnel) => {}
+                    () = replaced.notified() => {}
+                };
+            }
+            admitted.waits();
+            // An older node would take any byte for a greeting.
+            let understands = kind == Kind::Link && hello.purpose() != Purpose::Untold;
+            if understands && tunnel.0.write_u8(LINK_REFUSED).await.is_ok() {
+                let _ = tunnel.0.flush().await;
+            }
         };
         // Workers call too, so each call is judged, and not the connection.
         tokio::select! {
             () = serving => {}
             () = prover.outdated(shown, false) => {}
+            () = admitted.evicted() => {}
         }
     }
 
+    /// Whether a node without a proof counts as a manager. That only gives it room at the port.
+    async fn seems_manager(&self, id: NodeId) -> bool {
+        if self.prover.demands() {
+            return false;
+        }
+        let role = self
+            .prover
+            .core
+            .ask(move |peer, _| peer.member(id).map(|it| it.role));
+        role.await == Ok(Some(Role::Manager))
+    }
+
+    /// If the connection has a `place`, another one may take that while no request is open.
     async fn answer(
         &self,
         (id, address, shown): (NodeId, SocketAddr, Shown),
         socket: TcpStream,
         sealing: Sealing,
+        place: Option<&Admitted>,
     ) {
         let Some(service) = self.service.get() else {
             return;
@@ -137,9 +185,10 @@ impl RpcServer {
             let mut assembly = Assembly::new(self.budget.clone());
             let busy = Arc::new(Semaphore::new(OPEN_MAX));
             loop {
-                let next = match assembly.deadline() {
-                    Some(deadline) => timeout_at(deadline, received.recv()).await,
-                    None => Ok(received.recv().await),
+                let next = match (assembly.deadline(), place) {
+                    (Some(deadline), _) => timeout_at(deadline, received.recv()).await,
+                    (None, Some(place)) => Ok(next_or_idle(&mut received, &busy, place).await),
+                    (None, None) => Ok(received.recv().await),
                 };
                 let Ok(Some(StreamEvent::Frame(_, frame))) = next else {
                     break;
@@ -172,6 +221,22 @@ impl RpcServer {
             () = answering => {}
         }
     }
+}
+
+/// Waits for the next frame. When all requests are answered, the connection offers its place.
+async fn next_or_idle(
+    received: &mut mpsc::Receiver<StreamEvent>,
+    busy: &Semaphore,
+    place: &Admitted,
+) -> Option<StreamEvent> {
+    tokio::select! {
+        biased;
+        next = received.recv() => return next,
+        _ = busy.acquire_many(OPEN_MAX as u32) => place.waits(),
+    }
+    let next = received.recv().await;
+    place.works();
+    next
 }
 
 impl std::fmt::Debug for RpcServer {

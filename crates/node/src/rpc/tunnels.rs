@@ -10,8 +10,8 @@ use super::connection::lock;
 use crate::streams::Tunnel;
 
 /// The maximum number of tunnels that can wait until a program accepts them. Further
-/// tunnels are closed.
-const WAITING_MAX: usize = 64;
+/// tunnels are closed. After an election, the links of all workers arrive together.
+const WAITING_MAX: usize = 4_096;
 
 /// The incoming tunnels that no program has accepted yet.
 #[derive(Debug, Default)]

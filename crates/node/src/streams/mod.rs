@@ -28,8 +28,6 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep_until};
 
 use crate::host::host_ip::{HostIp, without_zone};
-use crate::limits::admission::{Admission, Bounds};
-use crate::limits::descriptors::Descriptors;
 use crate::rpc::{RpcServer, is_hello};
 use connection::NoFrame;
 pub(crate) use connection::{carry, connect, hear, say};
@@ -43,10 +41,6 @@ pub use tunnel::Tunnel;
 /// stream is closed.
 const QUEUE_FRAMES_MAX: usize = 64;
 
-/// The maximum number of open incoming streams from one address. A node needs only a few streams:
-/// streams to its neighbours, and streams for large transfers.
-const PER_ADDRESS_MAX: usize = 64;
-
 /// The capacity of the queue that carries the events of all streams to the node's main task.
 const EVENTS_MAX: usize = 64;
 
@@ -59,9 +53,6 @@ const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
 pub(crate) struct Streams {
     open: HashMap<StreamId, Open>,
     events: mpsc::Sender<StreamEvent>,
-    /// Limits the accepted streams. The node never closes a peer's stream to make room for a new
-    /// stream. If the stream were closed, the peer would conclude that this node has failed.
-    admission: Admission,
     rates: Rates,
     /// The id of the next accepted stream. Accepted streams have odd ids.
     next_accepted: u64,
@@ -87,22 +78,9 @@ impl Streams {
         rpc_server: Arc<RpcServer>,
     ) -> (Self, mpsc::Receiver<StreamEvent>) {
         let (events, received) = mpsc::channel(EVENTS_MAX);
-        let total = Descriptors::of_process().peers;
-        let bounds = Bounds {
-            total,
-            // `unnamed` is the limit for connections from unauthenticated clients. Peers do not
-            // authenticate with a client name, so they all count towards this limit. So `unnamed`
-            // must equal `total`.
-            unnamed: total,
-            per_address: PER_ADDRESS_MAX.min(total.div_ceil(4)),
-            // All nodes of a host share the loopback address, so the only limit for this address is
-            // `total`.
-            per_loopback_address: total,
-        };
         let streams = Self {
             open: HashMap::new(),
             events,
-            admission: Admission::new(bounds),
             rates: Rates::default(),
             next_accepted: 1,
             source,
@@ -148,7 +126,7 @@ impl Streams {
     /// connections, closes this connection and returns `None`.
     pub(crate) fn accept(&mut self, socket: TcpStream, from: SocketAddr) -> Option<StreamId> {
         let allowed = self.rates.allow(from.ip());
-        let admitted = allowed.then(|| self.admission.admit(from.ip()));
+        let admitted = allowed.then(|| self.rpc_server.port().admit(from.ip()));
         let Some(admitted) = admitted.flatten() else {
             tracing::debug!(target: "dui", event = "stream_not_admitted", %from);
             return None;
@@ -159,11 +137,12 @@ impl Streams {
         let (frames, queue) = mpsc::channel(QUEUE_FRAMES_MAX);
         let (security, rpc_server) = (self.security.clone(), self.rpc_server.clone());
         let task = tokio::spawn(async move {
-            let mut socket = socket;
+            let (mut socket, unproven) = (socket, rpc_server.port().unproven());
             let proven = tokio::select! {
                 proven = prove(&security, &mut socket, from) => proven,
                 () = admitted.evicted() => Err(Unproven::Ended(EndOfStream::Broken)),
             };
+            drop(unproven);
             let (sealing, first) = match proven {
                 Ok(proven) => proven,
                 Err(why) => {
@@ -178,11 +157,14 @@ impl Streams {
                     };
                 }
             };
+            // If a stream for gossip were closed, the peer would conclude that this node has failed.
             admitted.works();
             let key = sealing.key();
             let carrying = async {
                 if is_hello(&first) {
-                    rpc_server.serve(socket, from, sealing, &first).await;
+                    rpc_server
+                        .serve((socket, sealing), from, &admitted, &first)
+                        .await;
                     return Some(EndOfStream::Closed);
                 }
                 match events.send(StreamEvent::Frame(stream, first)).await {

@@ -1,7 +1,8 @@
 //! Links: opens this node's links to the leader, and finds out whether the leader is too old.
 //!
 //! Renewals have a link of their own. On a thin network, they would otherwise wait in the socket's
-//! buffer behind large values, while their leases expire.
+//! buffer behind large values, while their leases expire. If the leader has no room for a second
+//! link, all requests share the first one.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -11,24 +12,29 @@ use dui_core::NodeId;
 use tokio::io::AsyncReadExt;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::link::Link;
 use super::method::Method;
 use super::older::OlderLeader;
 use crate::consistent::{Place, Replica};
-use crate::rpc::{Kind, RpcClient};
+use crate::limits::peer_port::Purpose;
+use crate::rpc::{Kind, LINK_REFUSED, RpcClient};
 use crate::service::error::Error;
 use crate::streams::Tunnel;
 
 /// How long a harmless request still waits for the old leader when another node leads. If the old
 /// leader's host has vanished, the link fails only after seconds.
 pub(crate) const FORMER_LEADER_MAX: Duration = Duration::from_millis(100);
-/// The byte with which a node accepts a link.
-pub(super) const GREETING: u8 = 1;
 const GREETING_MAX: Duration = Duration::from_secs(5);
 /// How long a node that has refused a link counts as older.
 const OLDER_FOR: Duration = Duration::from_secs(60);
+/// How long a node does with one link before it asks for a second one again.
+const SHARED_FOR: Duration = Duration::from_secs(600);
+/// For how long after a renewal a node counts as one with leases.
+const LEASED_FOR: Duration = Duration::from_secs(600);
+/// How long a node leaves a full port alone. Each attempt costs the leader a handshake.
+const FULL_FOR: Duration = Duration::from_millis(500);
 
 /// The way to the leader.
 pub(crate) enum Path {
@@ -54,6 +60,7 @@ pub(crate) struct Links {
     /// An entry counts while the task that sends its stages runs.
     all: Mutex<BTreeMap<Key, watch::Receiver<Stage>>>,
     adapters: Mutex<Vec<Weak<dyn OlderLeader>>>,
+    renewed_at: Mutex<Option<Instant>>,
 }
 
 impl Links {
@@ -64,6 +71,7 @@ impl Links {
             runtime: Handle::current(),
             all: Mutex::default(),
             adapters: Mutex::default(),
+            renewed_at: Mutex::default(),
         }
     }
 
@@ -75,6 +83,9 @@ impl Links {
 
     /// The link to `to`, if it is open.
     pub(crate) fn open(&self, to: NodeId, method: Method) -> Option<Arc<Link>> {
+        if method == Method::Renew {
+            *lock(&self.renewed_at) = Some(Instant::now());
+        }
         match &*lock(&self.all).get(&key(to, method))?.borrow() {
             Stage::Open(link) if !link.is_closed() => Some(link.clone()),
             _ => None,
@@ -110,10 +121,13 @@ impl Links {
     fn stages(&self, key: Key) -> watch::Receiver<Stage> {
         let mut all = lock(&self.all);
         all.retain(|_, stages| stages.has_changed().is_ok());
+        let other = all.get(&(key.0, !key.1)).cloned();
         let start = || {
             let (stage, stages) = watch::channel(Stage::Connecting);
+            let (rpc, replica) = (self.rpc.clone(), self.replica.clone());
+            let has_leases = lock(&self.renewed_at).is_some_and(|at| at.elapsed() < LEASED_FOR);
             self.runtime
-                .spawn(run(self.rpc.clone(), self.replica.clone(), key.0, stage));
+                .spawn(run(rpc, replica, (key.0, has_leases), stage, other));
             stages
         };
         all.entry(key).or_insert_with(start).clone()
@@ -124,19 +138,27 @@ fn key(to: NodeId, method: Method) -> Key {
     (to, method == Method::Renew)
 }
 
+/// `other` has the stages of the other link to the same node, if that one has begun earlier.
 async fn run(
     rpc: Option<RpcClient>,
     replica: Arc<Replica>,
-    to: NodeId,
+    (to, has_leases): (NodeId, bool),
     stage: watch::Sender<Stage>,
+    other: Option<watch::Receiver<Stage>>,
 ) {
-    // A node that starts, or whose keys change, can also close a stream. An older one always does.
-    let connected = match connect(rpc.clone(), to).await {
-        Ok(None) => connect(rpc, to).await,
-        connected => connected,
+    let first = opened(other).await;
+    let purpose = match (&first, has_leases) {
+        (Some(_), _) => Purpose::Second,
+        (None, true) => Purpose::Renewals,
+        (None, false) => Purpose::Requests,
     };
-    match connected {
-        Ok(Some(tunnel)) => {
+    // A node that starts, or whose keys change, can also close a stream. An older one always does.
+    let greeted = match connect(rpc.clone(), to, purpose).await {
+        Ok(Greeted::Closed) => connect(rpc, to, purpose).await,
+        greeted => greeted,
+    };
+    match (greeted, first) {
+        (Ok(Greeted::Accepted(tunnel)), _) => {
             let link = Link::new();
             stage.send_replace(Stage::Open(link.clone()));
             let following = async {
@@ -148,33 +170,66 @@ async fn run(
                 }
             };
             tokio::select! {
-                () = link.run(tunnel, None) => {}
+                () = link.run(*tunnel, None) => {}
                 _ = following => {}
             }
         }
-        Ok(None) => {
+        (_, Some((link, mut stages))) => {
+            stage.send_replace(Stage::Open(link));
+            let _ = timeout(SHARED_FOR, stages.changed()).await;
+        }
+        (Ok(Greeted::Refused), None) => {
+            let why =
+                format!("the peer port of the leader {to} is full: raise its limit of open files");
+            stage.send_replace(Stage::Failed(why));
+            sleep(FULL_FOR).await;
+        }
+        (Ok(Greeted::Closed), None) => {
             stage.send_replace(Stage::Older);
             let _ = timeout(OLDER_FOR, stage.closed()).await;
         }
-        Err(why) => {
+        (Err(why), None) => {
             tracing::debug!(%to, %why, "no link for requests of clients");
             stage.send_replace(Stage::Failed(why));
         }
     }
 }
 
-/// Returns `None` if `to` closes the stream. No request is sent before the greeting, because a
-/// write that is sent into a closed stream has an unknown outcome.
-async fn connect(rpc: Option<RpcClient>, to: NodeId) -> Result<Option<Tunnel>, String> {
+/// Waits until a link has connected. Its stages end when it closes.
+async fn opened(
+    stages: Option<watch::Receiver<Stage>>,
+) -> Option<(Arc<Link>, watch::Receiver<Stage>)> {
+    let mut stages = stages?;
+    let stage = stages.wait_for(|stage| !matches!(stage, Stage::Connecting));
+    let stage = stage.await.ok()?.clone();
+    match stage {
+        Stage::Open(link) if !link.is_closed() => Some((link, stages)),
+        _ => None,
+    }
+}
+
+enum Greeted {
+    Accepted(Box<Tunnel>),
+    Refused,
+    Closed,
+}
+
+/// No request is sent before the greeting, because a write that is sent into a closed stream has
+/// an unknown outcome.
+async fn connect(rpc: Option<RpcClient>, to: NodeId, purpose: Purpose) -> Result<Greeted, String> {
     let rpc = rpc.ok_or("this node only diagnoses")?;
-    let mut tunnel = rpc.tunnel(Kind::Link, to).await.map_err(|it| it.0)?;
+    let mut tunnel = rpc
+        .tunnel(Kind::Link, purpose, to)
+        .await
+        .map_err(|it| it.0)?;
     let greeting = timeout(GREETING_MAX, tunnel.read_u8()).await;
     let greeting = greeting.map_err(|_| format!("the leader {to} does not answer"))?;
     match greeting {
-        Ok(_) => Ok(Some(tunnel)),
+        Ok(LINK_REFUSED) => Ok(Greeted::Refused),
+        Ok(_) => Ok(Greeted::Accepted(tunnel.into())),
         // No older release has the managers' key.
         Err(error) if tunnel.peer_is_manager() => Err(format!("the leader {to} hangs up: {error}")),
-        Err(_) => Ok(None),
+        Err(_) => Ok(Greeted::Closed),
     }
 }
 

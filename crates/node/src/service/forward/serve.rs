@@ -10,11 +10,10 @@ use prost::bytes::Bytes;
 use tokio::io::AsyncWriteExt;
 
 use super::link::{Channel, Link};
-use super::links::GREETING;
 use super::method::Method;
 use crate::limits::budget::Account;
 use crate::limits::lane::Claim;
-use crate::rpc::Tunnels;
+use crate::rpc::{LINK_ACCEPTED, Tunnels};
 use crate::service::access::Service;
 use crate::service::decode::{decode, malformed};
 use crate::service::entries::Write;
@@ -43,7 +42,7 @@ pub(crate) async fn serve(service: Service, links: Arc<Tunnels>) {
 }
 
 async fn carry(service: Service, mut tunnel: Tunnel) -> std::io::Result<()> {
-    tunnel.write_u8(GREETING).await?;
+    tunnel.write_u8(LINK_ACCEPTED).await?;
     tunnel.flush().await?;
     // With a task for each request, the runtime stays fair to probes when thousands wake at once.
     let sender = Sender::from(&tunnel);
