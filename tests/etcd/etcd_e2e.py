@@ -55,7 +55,7 @@ SKIPS_MAX = 24
 
 
 def main(show):
-    peers.etcd()
+    peers.etcd(peers.ETCD_SUITE)
     peers.etcdctl()
     lab.need("curl", "apt-get install curl")
     go_suites.edit(PACKAGE, {DEBIANS_SKIP: ""})

@@ -81,7 +81,7 @@ class Runner:
         self.program, self.cwd = program(package), sources(package)
         self.binaries = show.dir / store / "bin"
         self.binaries.mkdir(parents=True)
-        etcd = pathlib.Path(peers.etcd())
+        etcd = pathlib.Path(peers.etcd(peers.ETCD_SUITE))
         (self.binaries / "etcd").symlink_to(SHIM if store == "dui" else etcd)
         for tool in ("etcdctl", "etcdutl"):
             (self.binaries / tool).symlink_to(etcd.with_name(tool))

@@ -134,6 +134,22 @@ class Managers(Store):
             "--advertise-client-url", f"https://localhost:{port}", "--watch-progress-interval", "5s",
             "--compaction", "off"], self.logs[-1]))
 
+    def preflight(self):
+        """What kubeadm says about these managers as an external etcd. It also finds fault with this machine."""
+        files = {"caFile": "ca.crt", "certFile": "healthcheck-client.crt", "keyFile": "healthcheck-client.key"}
+        external = {"endpoints": self.urls} | {field: str(self.pki / name) for field, name in files.items()}
+        kubeadm, config = kube.programs() / "kubeadm", self.home / "kubeadm.json"
+        head = {"apiVersion": "kubeadm.k8s.io/v1beta4"}
+        config.write_text("\n---\n".join(map(json.dumps, [
+            head | {"kind": "InitConfiguration", "localAPIEndpoint": {"advertiseAddress": control_plane.ADVERTISED}},
+            head | {"kind": "ClusterConfiguration", "etcd": {"external": external},
+                    "kubernetesVersion": run(kubeadm, "version", "--output", "short").strip()}])))
+        done = subprocess.run([kubeadm, "init", "phase", "preflight", "--config", config, "--v=1"], text=True,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=COMMAND_S)
+        faults = [line for line in done.stdout.splitlines() if "ExternalEtcd" in line]
+        self.show.must("validating the external etcd version" in done.stdout and not faults,
+                       f"kubeadm's preflight checks etcd, and reports nothing about it{lab.listed(faults)}")
+
     def lose(self):
         for member in self.members:
             member.kill()
@@ -157,6 +173,7 @@ class Moves:
 
     def by_migrate(self):
         dui = Managers(self.show)
+        dui.preflight()
         moving = stores.Running(self.show, [
             self.show.binary, "migrate", "etcd", self.etcd.endpoints, *dui.flags, "--json",
             *self.etcd.client("--etcd-ca-file", "--etcd-cert", "--etcd-key")])

@@ -42,6 +42,7 @@ FIELDS = {
     "Proclaim": "leader:Office value:!",
     "Resign": "leader:Office",
     "Leader": "name:!",
+    "Streamed": "range_response:Ranged",
     "Led": "header:Header kv:Entry",
     "Create": "key:! range_end:! start_revision progress_notify:? filters:* prev_kv:? watch_id fragment:?",
     "Cancel": "watch_id",

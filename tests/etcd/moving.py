@@ -380,6 +380,46 @@ class Moving(unittest.TestCase):
         self.assertGreaterEqual(left(), 596)
         self.assertEqual([entry["lease"] for entry in entries(etcd)], [LEASE])
 
+    def test_a_migration_says_that_the_gateway_is_off(self):
+        client, peer = "http://127.0.0.1:21000", "http://127.0.0.1:21001"
+        self.stage.spawn([peers.etcd(), "--data-dir", self.stage.dir / "etcd", "--enable-grpc-gateway=false",
+                          "--listen-client-urls", client, "--advertise-client-urls", client,
+                          "--listen-peer-urls", peer])
+        self.succeed(*etcdctl(client, "put", "a", "1"))
+        self.assertIn("--enable-grpc-gateway", run(self.stage.binary, "migrate", "etcd", client).stderr)
+
+    def test_a_watch_of_etcdctl_outlives_the_same_password_being_set_again(self):
+        dui, seen = Flagged(self.stage, 1), self.stage.dir / "seen"
+        dui.leader()
+        [place], root = dui.places, ("--user", ROOT)
+        for command in *USERS, "auth enable":
+            self.succeed(*etcdctl(place, *command.split()))
+        seen.touch()
+        self.stage.spawn(etcdctl(place, "--user", APP, "watch", "app/1"), out=str(seen))
+
+        def reports(value):
+            self.succeed(*etcdctl(place, *root, "put", "app/1", value))
+            return value in seen.read_text()
+        net.wait_for("the watch has begun", lambda: reports("before"), PATIENCE_S)
+        name, _, password = APP.partition(":")
+        answer(place, log_in(place, ROOT), "auth/user/changepw", {"name": name, "password": password})
+        reports("after")
+        net.wait_for("the watch goes on", lambda: "after" in seen.read_text(), PATIENCE_S)
+
+    def test_a_client_of_3_6_gets_its_fields_and_a_linearizable_member_list_needs_a_majority(self):
+        dui = Flagged(self.stage, 3)
+        leader = dui.leader()
+        place, current = dui.places[leader], {"linearizable": True}
+        status = answer(place, "", "maintenance/status")
+        self.assertEqual([status[it] for it in ("version", "storageVersion")], ["3.6.0"] * 2)
+        self.assertGreater(int(status["dbSizeQuota"]), int(status["dbSize"]))
+        self.assertEqual(answer(place, "", "maintenance/hashkv")["hash_revision"], str(revision(place)))
+        self.assertEqual(len(answer(place, "", "cluster/member/list", current)["members"]), 3)
+        for number in {0, 1, 2} - {leader}:
+            dui.members[number].kill()
+        self.assertEqual(answer(place, "", "cluster/member/list", current)["code"], 14)
+        self.assertEqual(len(answer(place, "", "cluster/member/list")["members"]), 3)
+
     def test_a_dead_voter_keeps_its_advertised_url_and_fails_the_health_check(self):
         dui = Flagged(self.stage, 3, "--advertise-client-url", "http://localhost:{}")
         leader = dui.leader()

@@ -135,8 +135,8 @@ class Client:
         watch |= self.some(0.8, start_revision=[*self.revisions(), self.revision + 3])
         watch |= self.some(0.3, filters=([0], [1], [0, 1], [1, 1]), watch_id=(1, 2, 7))
         start = watch.get("start_revision", 0)
-        if start < 0 and self.compacted <= 0:
-            # etcd then loses events of other watches, or never ends this one.
+        if start < 0:
+            # etcd refuses such a watch, and dui does not.
             del watch["start_revision"]
         elif start and start < self.compacted:
             # It is a matter of timing when the id of such a watch is free again.

@@ -22,16 +22,14 @@ PERMISSIONS_MAX = 12
 DENIED = {"code": 7, "message": "etcdserver: permission denied"}
 NO_LOGIN = {"code": 3, "message": "etcdserver: user name is empty"}
 ENDED = {"code": 16, "message": "etcdserver: invalid auth token"}
-# etcd lets anybody call these, as long as they touch no key.
-NEED_LOGIN = ("kv/txn", "lease/grant", "lease/revoke", "lease/keepalive", "lease/timetolive", "lease/leases")
-UNKNOWN, INVALID = 2, 3
+INVALID = 3
 
 
 class Client(random_requests.Client):
     NEEDED = (
         *messages.AUTH_METHODS, "events", "refused watches",
         *(f"{path} by a user" for path in ("kv/range", "kv/put", "kv/deleterange", "kv/txn", "lease/keepalive")),
-        *(f"only dui refuses {path}" for path in ("kv/txn", "kv/compaction", "lease/grant", "lease/keepalive")),
+        "only dui refuses kv/compaction",
         *(refusal["message"] for refusal in (DENIED, NO_LOGIN, ENDED)),
         "etcdserver: authentication failed, invalid user ID or password",
     )
@@ -75,7 +73,9 @@ class Client(random_requests.Client):
         try:
             if self.is_enabled and (answer := self.stricter_answer(path, request)):
                 return answer
-            with self.pair.acting_as(self.caller):
+            # etcd lets only root compact.
+            is_for_root = self.is_enabled and path == "kv/compaction"
+            with self.pair.acting_as(ROOT if is_for_root else self.caller):
                 answer = super().send(path, request)
         except twins.Differ as differ:
             differ.args = (f"as {self.caller}, {differ}",)
@@ -121,41 +121,11 @@ class Client(random_requests.Client):
 
     def further_refusal(self, path, request):
         """The refusal, if the caller lacks a right that only dui asks for."""
-        if path == "kv/txn" and self.refusal(*self.needs(request, is_strict=False)):
-            return None
         # etcd takes a caller without a login for the user with the empty name, who may ask about itself.
-        is_open = path in NEED_LOGIN or (path, request) == ("auth/user/get", {"name": ""})
+        is_open = path == "kv/txn" or (path, request) == ("auth/user/get", {"name": ""})
         if is_open and (refusal := self.refusal(reads=[ALL])) in (NO_LOGIN, ENDED):
             return refusal
-        if path == "kv/compaction":
-            return self.refusal(writes=[ALL])
-        if path == "lease/keepalive":
-            return self.refusal(writes=self.keys_of(request.get("ID")))
-        if path == "kv/txn":
-            return self.refusal(*self.needs(request, is_strict=True))
-        if path in ("lock/lock", "election/campaign", "election/proclaim"):
-            refusal = self.refusal(writes=self.keys_of(request.get("leader", request).get("lease")))
-            return refusal and refusal | {"code": UNKNOWN}
-        return None
-
-    def needs(self, txn, is_strict):
-        """The ranges that a transaction reads, and those that it writes: as dui counts them, or as etcd does."""
-        reads, writes = list(txn["compare"]), []
-        for operation in txn["success"] + txn["failure"]:
-            for kind, part in operation.items():
-                if kind == "request_range":
-                    reads.append(part)
-                elif kind != "request_txn":
-                    writes.append(part)
-                    if "prev_kv" in part and (is_strict or kind == "request_delete_range"):
-                        reads.append(part)
-                    if is_strict:
-                        writes += self.keys_of(part.get("lease"))
-                elif is_strict:
-                    inner_reads, inner_writes = self.needs(part, is_strict)
-                    reads += inner_reads
-                    writes += inner_writes
-        return reads, writes
+        return self.refusal(writes=[ALL]) if path == "kv/compaction" else None
 
     def refusal(self, reads=(), writes=()):
         """etcd's refusal, if the caller may not read and write these ranges."""

@@ -10,11 +10,11 @@ import tempfile
 import unittest
 import unittest.mock
 
-from tests.etcd import random_requests, random_users, twins
+from tests.etcd import messages, random_requests, random_users, twins
 from tests.etcd.random_users import ALL, DENIED, ENDED, NO_LOGIN, READ, READ_WRITE, ROOT, WRITE
 from tests.harness import lab, net, nodes, peers, stores, story
 
-SEED, STEPS, STEPS_WITH_USERS = 1, 1_200, 700
+SEED, STEPS, STEPS_WITH_USERS = 1, 1_200, 1_100
 PASSWORD = "secret"
 OWN = {"key": b"ann/", "range_end": b"ann0"}
 COMPACTED = {"code": 11, "message": "etcdserver: mvcc: required revision has been compacted"}
@@ -91,6 +91,18 @@ class Fixed(unittest.TestCase):
         answer = self.pair.by_grpc("kv/txn", {"success": [future, {"request_put": {"key": b"b", "lease": 404}}]})
         self.assertEqual(answer["message"], "etcdserver: requested lease not found")
 
+    def test_the_messages_of_a_range_stream_add_up_to_the_range(self):
+        for number in range(60):
+            self.pair.by_grpc("kv/put", {"key": b"%d" % number, "value": b"v" * (number % 7) ** 7})
+        stream = self.pair.dui.channel.unary_stream("/etcdserverpb.KV/RangeStream")
+        for options, is_long in ({}, True), ({"limit": 50, "sort_order": 2}, True), ({"count_only": True}, False):
+            whole = self.pair.by_grpc("kv/range", ALL | options)
+            *first, last = (self.pair.dui.comparable(messages.decode("Streamed", it))["range_response"]
+                            for it in stream(messages.encode("Range", ALL | options)))
+            self.assertEqual([set(it) for it in first], [{"kvs"}] * len(first))
+            entries = [entry for part in (*first, last) for entry in part.get("kvs", [])]
+            self.assertEqual((last | {"kvs": entries}, len(first) > 3), ({"kvs": []} | whole, is_long))
+
     def test_a_request_with_gzip(self):
         value = b"a value that gzip makes shorter " * 100
         self.pair.by_grpc("kv/put", {"key": b"a", "value": value}, compression=twins.grpc().Compression.Gzip)
@@ -140,7 +152,7 @@ class Fixed(unittest.TestCase):
         self.assertEqual([answer["header"]["revision"] for answer in answers], [elected + 1, elected])
         self.assertEqual(self.pair.by_grpc("election/leader", {"name": b"office"})["kv"]["value"], b"new")
 
-    def test_kept_difference_no_progress_while_a_watch_starts_in_the_future(self):
+    def test_no_progress_while_a_watch_starts_in_the_future(self):
         now = self.revision(self.pair.etcd)
         with self.pair.streams() as streams:
             for stream in streams:
@@ -151,7 +163,7 @@ class Fixed(unittest.TestCase):
                 self.pair.by_grpc("kv/put", {"key": b"c"})
             for stream in streams:
                 stream.catch_up(now + 2)
-            self.assertEqual([now in stream.progress for stream in streams], [False, True])
+            self.assertEqual([now in stream.progress for stream in streams], [False, False])
 
     def test_kept_difference_a_nested_txn_and_a_compacted_watch_have_a_revision(self):
         now = self.revision(self.pair.etcd)
@@ -163,6 +175,10 @@ class Fixed(unittest.TestCase):
                     self.assertEqual(inner["response_txn"]["header"], header)
                     stream.create(key=b"a", start_revision=1)
                     self.assertEqual(stream.until("the end", lambda said: "canceled" in said)["header"], header)
+
+    def test_kept_difference_a_watch_can_start_at_a_negative_revision(self):
+        with self.pair.streams() as streams:
+            self.assertEqual(["canceled" in it.create(key=b"a", start_revision=-1) for it in streams], [False, True])
 
     def test_kept_difference_a_negative_revision_in_a_txn_is_the_newest(self):
         def txn(revision):
@@ -224,6 +240,10 @@ class Users(unittest.TestCase):
         with self.pair.acting_as(user):
             self.assertIn("header", self.pair.by_grpc(path, request), path)
 
+    def both_refuse(self, user, path, request, refusal=DENIED):
+        with self.pair.acting_as(user):
+            self.assertEqual(self.pair.by_grpc(path, request), refusal, path)
+
     def grant(self, lease, *keys):
         self.pair.by_grpc("lease/grant", {"ID": lease, "TTL": 3_600})
         self.addCleanup(self.pair.by_grpc, "lease/revoke", {"ID": lease})
@@ -261,46 +281,59 @@ class Users(unittest.TestCase):
                 ours, theirs = (side.by_grpc("auth/user/get", {"name": "di"}) for side in self.pair.sides)
             self.assertEqual(("header" in ours, theirs), (holds, ENDED))
 
-    def test_kept_difference_a_nested_txn_is_checked(self):
+    def test_a_nested_txn_is_checked(self):
         self.both_serve("ann", "kv/txn", {"success": [{"request_txn": {"success": [put(b"ann/1")]}}]})
         for inner in ({"success": [put(b"other")]}, {"failure": [{"request_range": ALL}]},
                       {"compare": [{"key": b"other"}]}):
-            self.only_dui_refuses("ann", "kv/txn", {"success": [{"request_txn": inner}]})
+            self.both_refuse("ann", "kv/txn", {"success": [{"request_txn": inner}]})
 
-    def test_kept_difference_prev_kv_of_a_put_in_a_txn_needs_the_right_to_read(self):
+    def test_prev_kv_of_a_put_in_a_txn_needs_the_right_to_read(self):
         self.both_serve("ann", "kv/txn", {"success": [put(b"inbox"), put(b"ann/1", prev_kv=True)]})
-        self.only_dui_refuses("ann", "kv/txn", {"success": [put(b"inbox", prev_kv=True)]})
+        self.both_refuse("ann", "kv/txn", {"success": [put(b"inbox", prev_kv=True)]})
 
-    def test_kept_difference_the_lease_of_a_put_in_a_txn_needs_the_right_to_write_its_keys(self):
+    def test_the_lease_of_a_put_in_a_txn_needs_the_right_to_write_its_keys(self):
         self.grant(1, b"inbox")
         self.grant(2, b"other")
         self.both_serve("ann", "kv/txn", {"success": [put(b"ann/1", lease=1)]})
-        self.only_dui_refuses("ann", "kv/txn", {"success": [put(b"ann/1", lease=2)]})
-        self.only_dui_refuses("ann", "lock/lock", {"name": b"ann/lock", "lease": 2}, DENIED | {"code": 2})
+        self.both_refuse("ann", "kv/txn", {"success": [put(b"ann/1", lease=2)]})
+        self.both_refuse("ann", "lock/lock", {"name": b"ann/lock", "lease": 2}, DENIED | {"code": 2})
 
-    def test_kept_difference_a_renewal_needs_the_right_to_write_the_keys_of_the_lease(self):
+    def test_a_renewal_needs_the_right_to_write_the_keys_of_the_lease(self):
         self.grant(1, b"inbox")
         self.both_serve("ann", "lease/keepalive", {"ID": 1})
-        self.only_dui_refuses("bo", "lease/keepalive", {"ID": 1})
+        self.both_refuse("bo", "lease/keepalive", {"ID": 1})
 
-    def test_kept_difference_a_compaction_needs_the_right_to_write_all_keys(self):
+    def test_kept_difference_a_compaction_needs_the_right_to_write_all_keys_instead_of_root(self):
+        add_user(self.pair, "ed", ALL | {"permType": WRITE})
+        log_in(self.pair, "ed")
+        request = {"revision": self.pair.by_grpc("kv/put", {"key": b"other"})["header"]["revision"]}
         for user, refusal in ("ann", DENIED), ("bo", DENIED), (None, NO_LOGIN):
-            revision = self.pair.by_grpc("kv/put", {"key": b"other"})["header"]["revision"]
-            self.only_dui_refuses(user, "kv/compaction", {"revision": revision}, refusal)
+            self.both_refuse(user, "kv/compaction", request, refusal)
+        with self.pair.acting_as("ed"):
+            self.assertEqual(self.pair.etcd.by_grpc("kv/compaction", request), DENIED)
+            self.assertIn("header", self.pair.dui.by_grpc("kv/compaction", request))
+        self.pair.etcd.by_grpc("kv/compaction", request)
 
     def test_kept_difference_a_user_with_limited_keys_sees_only_leases_whose_keys_it_may_read(self):
         self.grant(1, b"ann/1")
         self.grant(2, b"ann/2", b"inbox")
         self.grant(3)
         with self.pair.acting_as("ann"):
-            seen = [[lease["ID"] for lease in side.by_grpc("lease/leases", {})["leases"]] for side in self.pair.sides]
-        self.assertEqual(seen, [[1], [1, 2, 3]])
+            ours, theirs = (side.by_grpc("lease/leases", {}) for side in self.pair.sides)
+        self.assertEqual((ours["leases"], theirs), ([{"ID": 1}], DENIED))
 
-    def test_kept_difference_leases_and_an_empty_txn_need_a_login(self):
+    def test_kept_difference_an_empty_txn_needs_a_login(self):
         self.only_dui_refuses(None, "kv/txn", {}, NO_LOGIN)
-        self.only_dui_refuses(None, "lease/grant", {"ID": 9, "TTL": 3_600}, NO_LOGIN)
+
+    def test_leases_need_a_login(self):
+        self.both_refuse(None, "lease/grant", {"ID": 9, "TTL": 3_600}, NO_LOGIN)
         for path, request in ("keepalive", {"ID": 9}), ("timetolive", {"ID": 9}), ("leases", {}), ("revoke", {"ID": 9}):
-            self.only_dui_refuses(None, f"lease/{path}", request, NO_LOGIN)
+            self.both_refuse(None, f"lease/{path}", request, NO_LOGIN)
+
+    def test_kept_difference_members_status_and_the_list_of_alarms_need_no_login(self):
+        for path in "cluster/member/list", "maintenance/status", "maintenance/alarm":
+            with self.pair.acting_as(None):
+                self.assertEqual([side.by_json(path, {}).get("code") for side in self.pair.sides], [None, 3], path)
 
     def test_kept_difference_a_question_about_the_empty_user_name_needs_a_login(self):
         with self.pair.acting_as(None):
@@ -308,14 +341,14 @@ class Users(unittest.TestCase):
         self.assertEqual(ours, NO_LOGIN)
         self.assertEqual(theirs, {"code": 9, "message": "etcdserver: user name not found"})
 
-    def test_kept_difference_alarms_and_a_move_of_the_leader_need_root(self):
+    def test_alarms_and_a_move_of_the_leader_need_root(self):
         activate, deactivate, no_space = 1, 2, 1
         for action in activate, deactivate:
-            self.only_dui_refuses("bo", "maintenance/alarm", {"action": action, "alarm": no_space})
-        for side, refusal in zip(self.pair.sides, (DENIED, {}), strict=True):
-            move = {"targetID": int(stores.call(side.place, "maintenance/status")["leader"])}
+            self.both_refuse("bo", "maintenance/alarm", {"action": action, "alarm": no_space})
+        for side in self.pair.sides:
+            move = {"targetID": int(side.by_json("maintenance/status", {})["leader"])}
             with self.pair.acting_as("bo"):
-                self.assertEqual(side.by_grpc("maintenance/transfer-leadership", move), refusal)
+                self.assertEqual(side.by_grpc("maintenance/transfer-leadership", move), DENIED)
             self.assertNotIn("code", side.by_grpc("maintenance/transfer-leadership", move))
 
     def test_kept_difference_a_hash_needs_the_right_to_read_all_keys_instead_of_root(self):

@@ -80,7 +80,11 @@ class Side:
             self.gateway.request("POST", f"/v3/{path}", messages.to_json(request),
                                  self.login("Authorization") | (headers or {}))
             response = self.gateway.getresponse()
-            return {"status": response.status, **self.keep_token(request, self.comparable(json.loads(response.read())))}
+            answer = json.loads(response.read())
+            if isinstance(error := answer.get("error"), dict):
+                # The error of a stream. dui also has the status and the fields of etcd's own builds of 3.5.
+                return {"error": {"code": error["code"], "message": error["message"]}}
+            return {"status": response.status, **self.keep_token(request, self.comparable(answer))}
         except (OSError, ValueError, http.client.HTTPException) as error:
             self.gateway.close()
             return {"no answer": repr(error)}

@@ -14,6 +14,8 @@ from tests.harness import lab, verdict
 
 # Debian 12 has only etcd 3.4. The programs of Debian 13 run there, too.
 ETCD_SUITE = "trixie"
+# Debian's testing has a newer etcd. It is the peer, except for the tests that come with the older one.
+NEWER_SUITE = "forky"
 KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 # For each program: its Debian package, and the argument that makes it print its version.
 PROGRAMS = {
@@ -36,9 +38,9 @@ def installed(name: str) -> str:
     return path
 
 
-def etcd() -> str:
+def etcd(suite: str = NEWER_SUITE) -> str:
     """The path of etcd 3.5. Its version goes into the result."""
-    path = str(unpacked_etcd() / "etcd")
+    path = str(unpacked_etcd(suite) / "etcd")
     verdict.peer("etcd", path, "--version")
     return path
 
@@ -50,22 +52,22 @@ def etcdctl() -> str:
     return path
 
 
-def unpacked_etcd() -> pathlib.Path:
-    return unpacked("etcd", "etcd-server", "etcd-client") / "usr/bin"
+def unpacked_etcd(suite: str = ETCD_SUITE) -> pathlib.Path:
+    return unpacked("etcd", "etcd-server", "etcd-client", suite=suite) / "usr/bin"
 
 
-def unpacked(name: str, *packages: str, go_libraries: bool = False) -> pathlib.Path:
-    """Unpacks packages of Debian 13 once, and returns their root. `go_libraries` adds those that they depend on.
+def unpacked(name: str, *packages: str, go_libraries: bool = False, suite: str = ETCD_SUITE) -> pathlib.Path:
+    """Unpacks packages of a later Debian once, and returns their root. `go_libraries` adds those that they depend on.
 
     apt gets its own sources and state, so the packages of the machine do not change.
     """
-    root = lab.out() / f"{name}-{ETCD_SUITE}"
+    root = lab.out() / f"{name}-{suite}"
     # Several shows may start at once.
     with open(f"{root}.lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if root.exists():
             return root
-        remedy = f"unpack {' and '.join(packages)} of Debian {ETCD_SUITE} into {root}"
+        remedy = f"unpack {' and '.join(packages)} of Debian {suite} into {root}"
         lab.need("apt-get", remedy)
         mirrors = subprocess.check_output(["apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian"],
                                           text=True).split()
@@ -75,7 +77,7 @@ def unpacked(name: str, *packages: str, go_libraries: bool = False) -> pathlib.P
             work = pathlib.Path(directory)
             (work / "lists/partial").mkdir(parents=True)
             (work / "status").touch()
-            (work / "sources.list").write_text(f"deb [signed-by={KEYRING}] {mirrors[0]} {ETCD_SUITE} main\n")
+            (work / "sources.list").write_text(f"deb [signed-by={KEYRING}] {mirrors[0]} {suite} main\n")
             options = {"Dir::Etc::sourcelist": work / "sources.list", "Dir::Etc::sourceparts": "-",
                        "Dir::State::lists": work / "lists", "Dir::State::status": work / "status", "Dir::Cache": work,
                        "APT::Sandbox::User": "root"}

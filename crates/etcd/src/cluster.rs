@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
+use dui_kv::{AlarmRequest, Change};
 use dui_node::NoAnswer;
 use dui_node::consistent::CLIENT_URL_QUERY;
 use dui_node::core::{Member, MemberState, NodeId, Role};
@@ -15,7 +16,9 @@ use prost::Message;
 use tokio::sync::mpsc;
 use tonic::Status;
 
-use crate::proto::etcdserverpb::{self, MemberListResponse};
+use crate::codec::decode;
+use crate::error::status;
+use crate::proto::etcdserverpb::{self, MemberListRequest, MemberListResponse};
 use crate::service::{Etcd, stopped};
 
 /// The longest time to wait for the members to report their client addresses.
@@ -44,9 +47,28 @@ pub(crate) async fn voters(etcd: &Etcd) -> Result<Vec<NodeId>, Status> {
     Ok(voters.unwrap_or_default())
 }
 
-pub(crate) async fn member_list(etcd: &Etcd, _request: Bytes) -> Result<Bytes, Status> {
+/// The voters, after a leader with a majority has answered. A worker has only its news of them.
+async fn current_voters(etcd: &Etcd) -> Result<Vec<NodeId>, Status> {
+    // This read needs no login, like the member list.
+    let alarms = Change::Alarm(AlarmRequest::default());
+    etcd.service().change(alarms).await.map_err(status)?;
+    match etcd
+        .handle()
+        .group()
+        .filter(|_| etcd.consistent().has_copy())
+    {
+        Some(group) => Ok(group.status.voters.into_iter().collect()),
+        None => voters(etcd).await,
+    }
+}
+
+pub(crate) async fn member_list(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
+    let MemberListRequest { linearizable } = decode(request)?;
     let header = etcd.header().await?;
-    let voters = voters(etcd).await?;
+    let voters = match linearizable {
+        true => current_voters(etcd).await?,
+        false => voters(etcd).await?,
+    };
     let mut members = etcd.handle().members().await.map_err(stopped)?;
     members.retain(|member| voters.contains(&member.id));
     let alive = members.iter().filter(|it| it.state == MemberState::Alive);

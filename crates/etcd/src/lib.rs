@@ -35,6 +35,7 @@ mod methods;
 mod older;
 mod once;
 mod proto;
+mod range_stream;
 mod reply;
 mod service;
 mod snapshot;

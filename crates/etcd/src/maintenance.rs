@@ -21,9 +21,8 @@ use crate::proto::etcdserverpb::{
 use crate::reply::Reply;
 use crate::service::{Etcd, apart};
 
-/// The etcd version that this node reports to clients. If the version were below 3.5.13,
-/// Kubernetes would not use all features.
-pub(crate) const VERSION: &str = "3.5.17";
+/// The version of etcd whose clients this node serves. kubeadm and etcd's own client refuse old ones.
+pub(crate) const VERSION: &str = "3.6.0";
 
 const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 /// How long a worker waits for the leader's status. If the leader does not answer in time,
@@ -40,6 +39,8 @@ pub(crate) async fn status(etcd: &Etcd, _request: Bytes) -> Result<Bytes, Status
     };
     let mut response = StatusResponse {
         version: VERSION.into(),
+        storage_version: VERSION.into(),
+        downgrade_info: Some(()),
         leader,
         raft_term: header.raft_term,
         ..StatusResponse::default()
@@ -56,7 +57,7 @@ pub(crate) async fn status(etcd: &Etcd, _request: Bytes) -> Result<Bytes, Status
     if let Some(store) = etcd.consistent().copy() {
         revision = store.revision();
         response.db_size = store.bytes() as i64;
-        response.db_size_in_use = response.db_size;
+        response.db_size_quota = store.quota_bytes().try_into().unwrap_or(i64::MAX);
         let alarms = store.alarms(leader).into_iter();
         let alarms = alarms.map(|alarm| format!("memberID:{} alarm:NOSPACE", alarm.member_id));
         response.errors.extend(alarms);
@@ -67,11 +68,14 @@ pub(crate) async fn status(etcd: &Etcd, _request: Bytes) -> Result<Bytes, Status
         // database size and Raft indexes.
         revision = leader.header.map_or(0, |header| header.revision);
         response.db_size = leader.db_size;
-        response.db_size_in_use = leader.db_size_in_use;
+        response.db_size_quota = leader.db_size_quota;
         response.raft_index = leader.raft_index;
         response.raft_applied_index = leader.raft_applied_index;
         response.errors.extend(leader.errors);
     }
+    // etcdctl divides by the size.
+    response.db_size = response.db_size.max(1);
+    response.db_size_in_use = response.db_size;
     response.header = Some(Header { revision, ..header });
     Ok(response.encode_to_vec().into())
 }
@@ -112,6 +116,11 @@ pub(crate) async fn hash_kv(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status
     let (header, hash) = hash_of(etcd, revision).await?;
     let response = HashKvResponse {
         header,
+        hash_revision: if revision > 0 {
+            revision
+        } else {
+            hash.revision
+        },
         hash: hash.hash,
         compact_revision: hash.compact_revision,
     };

@@ -11,7 +11,8 @@ use crate::codec::{Requests, Responses};
 use crate::reply::Reply;
 use crate::service::Etcd;
 use crate::{
-    auth, backup, cluster, election, health, kv, lease, lock, maintenance, once, snapshot, watch,
+    auth, backup, cluster, election, health, kv, lease, lock, maintenance, once, range_stream,
+    snapshot, watch,
 };
 
 /// A method of etcd's API.
@@ -113,6 +114,7 @@ pub(crate) static METHODS: &[Method] = methods! {
     "/etcdserverpb.KV/Put", "kv/put", Write, Needs::Nothing, Unary kv::put;
     "/etcdserverpb.KV/Txn", "kv/txn", Write, Needs::Nothing, Unary kv::txn;
     "/etcdserverpb.KV/DeleteRange", "kv/deleterange", Write, Needs::Nothing, Unary kv::delete;
+    "/etcdserverpb.KV/RangeStream", "", Read, Needs::Nothing, Responses range_stream::range_stream;
     "/etcdserverpb.KV/Compact", "kv/compaction", Write, Needs::Nothing, Long kv::compact;
     "/etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive", Write, Needs::Nothing, Each lease::keep_alive;
     "/etcdserverpb.Lease/LeaseGrant", "lease/grant", Write, Needs::Nothing, Unary lease::grant;

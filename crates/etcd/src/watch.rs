@@ -1,5 +1,7 @@
 //! Watch: translates etcd's stream of watches to the service.
 
+use dui_kv::AuthError;
+use dui_node::service::Error;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use tonic::Status;
 
@@ -16,7 +18,14 @@ pub(crate) async fn watch(etcd: &Etcd, requests: Requests) -> Result<Responses, 
         .watches(requests.boxed())
         .await
         .map_err(failed)?;
-    let fragments = replies.and_then(|reply| reply.encode()).map_err(failed);
+    let fragments = replies.and_then(|reply| reply.encode());
+    let fragments = fragments.map_err(move |error| match error {
+        // After this code, etcd's client logs in again and resumes its watches.
+        Error::Denied(AuthError::WrongToken) => {
+            Status::unavailable("dui: the token of this stream has ended: log in again")
+        }
+        error => failed(error),
+    });
     Ok(Box::pin(
         fragments
             .map_ok(|all| stream::iter(all).map(Ok))

@@ -99,7 +99,8 @@ impl Call {
 /// `Authorization` without the word `Bearer`.
 pub(crate) fn token(headers: &HeaderMap) -> Option<&str> {
     let token = headers.get("token").or_else(|| headers.get(AUTHORIZATION));
-    token?.to_str().ok()
+    let token = token?.to_str().ok()?;
+    Some(token.strip_prefix("Bearer ").unwrap_or(token))
 }
 
 /// Whether the content type is `application/grpc`. A suffix such as `+proto` is allowed.

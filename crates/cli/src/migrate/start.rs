@@ -17,6 +17,7 @@ use crate::args::EtcdArgs;
 use crate::ask::{client, client_at};
 use crate::failure::Failure;
 use crate::text::Text;
+use crate::text::escape;
 use crate::text_file;
 
 /// The gRPC codes with which a node declines to adopt entries: the role is too low, a manager is
@@ -36,6 +37,12 @@ pub(super) async fn sides(args: &EtcdArgs) -> Result<(Side, Side), Failure> {
         Err(Error::Etcd { why, .. }) if why.ends_with("user name is empty") => Err(
             Failure::failed("etcd demands a login: pass --etcd-user and --etcd-password-file"),
         ),
+        Err(Error::NotUnderstood { address, why }) => Err(Failure::no_answer(format!(
+            "{address} answers, but not as etcd's JSON gateway ({}): pass a client URL, and start \
+             etcd with --enable-grpc-gateway=true. With a configuration file, the gateway is off \
+             unless the file has enable-grpc-gateway: true",
+            escape(&why)
+        ))),
         Err(error) => Err(error.into()),
         Ok(_) if args.back => Ok((ours, theirs)),
         Ok(_) => Ok((theirs, ours)),

@@ -324,16 +324,21 @@ mod tests {
             raft_applied_index: 5,
             errors: vec!["x".into()],
             db_size_in_use: 6,
+            storage_version: "3.6.0".into(),
+            db_size_quota: 7,
+            downgrade_info: Some(()),
         };
         let hash = HashKvResponse {
             header,
             hash: 1,
             compact_revision: 2,
+            hash_revision: 0,
         };
         let part = SnapshotResponse {
             header,
             remaining_bytes: 1,
             blob: b"foo".into(),
+            version: String::new(),
         };
         // The service has a test of the same bytes.
         let canceled = b"\x10\x01\x18\x01\x20\x01\x28\x02\x32\x01x";
@@ -373,7 +378,7 @@ mod tests {
             (
                 "/etcdserverpb.Maintenance/Status",
                 status.encode_to_vec(),
-                r#"{"version":"3.5.17","dbSize":"1","leader":"2","raftIndex":"3","raftTerm":"4","raftAppliedIndex":"5","errors":["x"],"dbSizeInUse":"6"}"#,
+                r#"{"version":"3.5.17","dbSize":"1","leader":"2","raftIndex":"3","raftTerm":"4","raftAppliedIndex":"5","errors":["x"],"dbSizeInUse":"6","storageVersion":"3.6.0","dbSizeQuota":"7","downgradeInfo":{}}"#,
             ),
             (
                 "/etcdserverpb.Maintenance/Hash",

@@ -54,7 +54,9 @@ pub(super) async fn page(etcd: &Etcd, uri: &Uri) -> (StatusCode, Bytes) {
             (is_well, page)
         }
         None => {
-            let version = format!(r#"{{"etcdserver":"{VERSION}","etcdcluster":"3.5.0"}}"#);
+            let version = format!(
+                r#"{{"etcdserver":"{VERSION}","etcdcluster":"{VERSION}","storage":"{VERSION}"}}"#
+            );
             (true, version)
         }
     };

@@ -34,6 +34,8 @@ struct End<'a> {
     http_code: u16,
     message: &'a str,
     http_status: &'a str,
+    /// The name of `grpc_code` since etcd 3.6.
+    code: i32,
 }
 
 /// The last line of a stream that ends with an error.
@@ -44,6 +46,7 @@ pub(super) fn last_line(status: &Status) -> Bytes {
         http_code: http.as_u16(),
         message: status.message(),
         http_status: http.canonical_reason().unwrap_or_default(),
+        code: status.code().into(),
     };
     let line = LastLine { error };
     serde_json::to_vec(&line).unwrap_or_default().into()
@@ -83,7 +86,7 @@ mod tests {
         let text = "etcdserver: requested lease not found";
         let refusal = format!(r#"{{"error":"{text}","code":5,"message":"{text}"}}"#);
         assert_eq!(body(&status), refusal);
-        let line = r#"{"error":{"grpc_code":14,"http_code":503,"message":"etcdserver: no leader","http_status":"Service Unavailable"}}"#;
+        let line = r#"{"error":{"grpc_code":14,"http_code":503,"message":"etcdserver: no leader","http_status":"Service Unavailable","code":14}}"#;
         assert_eq!(last_line(&Problem::NoLeader.status()), line);
     }
 }

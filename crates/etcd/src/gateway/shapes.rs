@@ -199,7 +199,8 @@ pub(super) const SHAPES: &[(&str, &[Field])] = &[
     ("status", &[
         HEADER, (2, "version", Text), (3, "dbSize", I64), (4, "leader", U64),
         (5, "raftIndex", U64), (6, "raftTerm", U64), (7, "raftAppliedIndex", U64),
-        (8, "errors", List(&Text)), (9, "dbSizeInUse", I64),
+        (8, "errors", List(&Text)), (9, "dbSizeInUse", I64), (11, "storageVersion", Text),
+        (12, "dbSizeQuota", I64), (13, "downgradeInfo", Object("nothing")),
     ]),
     ("alarm_action", &[
         (1, "action", Names(&["GET", "ACTIVATE", "DEACTIVATE"])),
@@ -208,8 +209,8 @@ pub(super) const SHAPES: &[(&str, &[Field])] = &[
     ("alarms", &[HEADER, (2, "alarms", List(&Object("alarm")))]),
     ("alarm", &[(1, "memberID", U64), (2, "alarm", ALARM)]),
     ("revision", &[(1, "revision", I64)]),
-    ("hash", &[HEADER, (2, "hash", U32), (3, "compact_revision", I64)]),
-    ("snapshot_part", &[HEADER, (2, "remaining_bytes", U64), (3, "blob", Bytes)]),
+    ("hash", &[HEADER, (2, "hash", U32), (3, "compact_revision", I64), (4, "hash_revision", I64)]),
+    ("snapshot_part", &[HEADER, (2, "remaining_bytes", U64), (3, "blob", Bytes), (4, "version", Text)]),
 
     // --- logins ---
     ("login", &[(1, "name", Text), (2, "password", Text)]),

@@ -5,6 +5,12 @@ use prost::Message;
 
 // --- cluster ---
 
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct MemberListRequest {
+    #[prost(bool, tag = "1")]
+    pub(crate) linearizable: bool,
+}
+
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct MemberListResponse {
     #[prost(message, optional, tag = "1")]
@@ -49,6 +55,13 @@ pub(crate) struct StatusResponse {
     pub(crate) errors: Vec<String>,
     #[prost(int64, tag = "9")]
     pub(crate) db_size_in_use: i64,
+    #[prost(string, tag = "11")]
+    pub(crate) storage_version: String,
+    #[prost(int64, tag = "12")]
+    pub(crate) db_size_quota: i64,
+    /// It is empty while no downgrade runs.
+    #[prost(message, optional, tag = "13")]
+    pub(crate) downgrade_info: Option<()>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -74,6 +87,8 @@ pub(crate) struct HashKvResponse {
     pub(crate) hash: u32,
     #[prost(int64, tag = "3")]
     pub(crate) compact_revision: i64,
+    #[prost(int64, tag = "4")]
+    pub(crate) hash_revision: i64,
 }
 
 /// A part of a snapshot.
@@ -86,6 +101,9 @@ pub(crate) struct SnapshotResponse {
     pub(crate) remaining_bytes: u64,
     #[prost(bytes = "vec", tag = "3")]
     pub(crate) blob: Vec<u8>,
+    /// The version of the server.
+    #[prost(string, tag = "4")]
+    pub(crate) version: String,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]

@@ -24,6 +24,7 @@ use self::file::File;
 pub use self::pages::{BadSnapshot, is_snapshot};
 pub use self::read::{SnapshotContent, SnapshotFile};
 use crate::codec::Responses;
+use crate::maintenance::VERSION;
 use crate::proto::etcdserverpb::SnapshotResponse;
 use crate::service::{Etcd, apart};
 
@@ -74,6 +75,7 @@ impl Sending {
             header: Some(self.header),
             remaining_bytes: self.remaining,
             blob: blob.into(),
+            version: VERSION.into(),
         };
         response.encode_to_vec().into()
     }
