@@ -14,7 +14,6 @@ use super::decode::{self, Shape, malformed};
 use super::error::Error;
 use super::forward::link::WINDOW_BYTES;
 use super::forward::method::Method;
-use super::leases::new_id;
 use super::reply::Reply;
 use super::route::{Call, Effect, Needs, Plan};
 
@@ -282,12 +281,7 @@ impl Write {
             Change::Txn(_) => writing(Method::Txn),
             Change::Compact(_) => writing(Method::Compact),
             Change::Revoke(_) => writing(Method::Revoke),
-            Change::Grant(grant) => {
-                if grant.id == 0 {
-                    grant.id = new_id()?;
-                }
-                writing(Method::Grant)
-            }
+            Change::Grant(_) => writing(Method::Grant),
             Change::Alarm(alarm) if alarm.action() == AlarmAction::Get => {
                 Plan(Method::Alarm, Needs::Leader, Effect::Reads)
             }

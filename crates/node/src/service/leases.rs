@@ -248,7 +248,7 @@ impl Call for AllLeases {
         let header = Some(service.header(store.revision())?);
         let keys = service.judge(store.auth())?.rights.readable().clone();
         let leases = move || {
-            // A lease without keys may be anybody's, and whoever knows its id can revoke it.
+            // A lease without keys may be anybody's, and whoever knows its id can put a key on it.
             let is_own =
                 |id| store.lease_keys(id).next().is_some() && store.is_lease_within(id, &keys);
             let shown = store.leases().filter(|id| keys.is_all() || is_own(*id));
@@ -257,11 +257,4 @@ impl Call for AllLeases {
         let leases = service.node().budget.pass(leases).await;
         Ok(LeaseList { header, leases })
     }
-}
-
-/// A random id above 0.
-pub(super) fn new_id() -> Result<i64, Error> {
-    let id = getrandom::u64()
-        .map_err(|error| Error::internal(format!("the system gives no random numbers: {error}")))?;
-    Ok((id as i64 & i64::MAX).max(1))
 }

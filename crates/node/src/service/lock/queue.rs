@@ -24,7 +24,6 @@ use tokio::time::{Instant, timeout};
 use super::order::{Order, places};
 use crate::service::access::Service;
 use crate::service::error::Error;
-use crate::service::leases::new_id;
 
 /// If a client has no lease, the node creates a lease with this time to live, in seconds. Etcd uses
 /// the same value.
@@ -129,7 +128,7 @@ impl Place {
             leaving.stay();
             return Ok((place, first?));
         }
-        let id = new_id()?;
+        let id = service.new_lease()?;
         let mut leaving = Leaving::new(service, Change::Revoke(LeaseRevokeRequest { id }));
         let grant = LeaseGrantRequest { id, ttl: TTL_S };
         service.write_here(Change::Grant(grant)).await?;
@@ -189,8 +188,21 @@ impl Place {
 
     /// Waits until the client holds one of the lock's slots, or until its key is deleted.
     /// Returns the client's state, and the revision at which this state was read. If the
-    /// timeout `time` expires first, the state is [`Turn::Behind`].
+    /// timeout `time` expires first, the state is [`Turn::Behind`]. A client that loses its right
+    /// while it waits also loses its place, or it would become a holder that releases nothing.
     pub(super) async fn wait(
+        &self,
+        service: &Service,
+        slots: usize,
+        time: Duration,
+    ) -> Result<(Turn, i64), Error> {
+        let mut waiter = Waiter(service, Some(self));
+        let waited = self.wait_permitted(service, slots, time).await;
+        waiter.1.take_if(|_| matches!(waited, Ok((Turn::First, _))));
+        waited
+    }
+
+    async fn wait_permitted(
         &self,
         service: &Service,
         slots: usize,
@@ -221,8 +233,16 @@ impl Place {
                 _ => vec![places(&self.name)],
             };
             let left = time.saturating_sub(began.elapsed());
-            let deleted = until_changed(service, awaited, Some(FilterType::NoPut.into()), revision);
-            match timeout(left, deleted).await {
+            let (filter, right) = (
+                Some(FilterType::NoPut.into()),
+                (&self.name[..], Level::Write),
+            );
+            match timeout(
+                left,
+                until_changed(service, right, awaited, filter, revision),
+            )
+            .await
+            {
                 Ok(deleted) => deleted?,
                 Err(_) => return Ok((turn, revision)),
             }
@@ -366,6 +386,26 @@ impl Drop for Leaving<'_> {
     }
 }
 
+/// A guard that removes a place if its client has lost the right to it. The client's node may have
+/// noticed that first, and have cancelled the request.
+struct Waiter<'a>(&'a Service, Option<&'a Place>);
+
+impl Drop for Waiter<'_> {
+    fn drop(&mut self) {
+        if let Self(service, Some(place)) = *self
+            && let Ok(store) = service.copy()
+            && service
+                .permit_queue(&store, &place.name, Level::Write)
+                .is_err()
+        {
+            drop(Leaving::new(
+                service,
+                Change::Txn(place.while_held(place.deletion())),
+            ));
+        }
+    }
+}
+
 /// Waits until the future `waiting` completes, and renews `lease` periodically until then.
 async fn renewed<T>(service: &Service, lease: i64, waiting: impl Future<Output = T>) -> T {
     let mut waiting = pin!(waiting);
@@ -427,13 +467,16 @@ fn operation(operation: Operation) -> RequestOp {
 }
 
 /// Waits until a key in `ranges` changes after `revision`. `filter` selects a kind of change to
-/// ignore. The function can also return early, so the caller must check the keys again.
+/// ignore. The function can also return early, so the caller must check the keys again. It fails
+/// when the caller loses this level for the queue `name`.
 pub(super) async fn until_changed(
     service: &Service,
+    (name, level): (&[u8], Level),
     ranges: Vec<RangeRequest>,
     filter: Option<i32>,
     revision: i64,
 ) -> Result<(), Error> {
+    let mut reviews = service.state().feeds.reviews();
     let feed = service.state().feeds.open(service.client.as_ref())?;
     for RangeRequest { key, range_end, .. } in ranges {
         let request = WatchCreateRequest {
@@ -447,10 +490,18 @@ pub(super) async fn until_changed(
             return Ok(());
         }
     }
-    tokio::select! {
-        changes = feed.next() => changes.map(drop),
-        // The client keeps its place, and its request is repeated at the next leader.
-        () = service.leader_lost() => Err(Error::unled()),
+    let mut has_changed = false;
+    loop {
+        service.permit_queue(&service.copy()?, name, level)?;
+        if has_changed {
+            return Ok(());
+        }
+        tokio::select! {
+            changes = feed.next() => has_changed = changes.map(|_| true)?,
+            Ok(()) = reviews.changed() => {}
+            // The client keeps its place, and its request is repeated at the next leader.
+            () = service.leader_lost() => return Err(Error::unled()),
+        }
     }
 }
 

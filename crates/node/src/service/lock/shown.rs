@@ -156,7 +156,13 @@ impl Call for Looked {
             if let Some(queue) = queue {
                 return Ok(queue);
             }
-            let changed = until_changed(service, vec![awaited], None, revision);
+            let changed = until_changed(
+                service,
+                (&self.name, Level::Read),
+                vec![awaited],
+                None,
+                revision,
+            );
             if let Ok(changed) = timeout(left, changed).await {
                 changed?;
             }

@@ -114,7 +114,8 @@ impl Call for Asked {
 }
 
 fn may_ask(granted: &Granted, auth: &Auth, query: &AccountQuery) -> bool {
-    let own = granted.name.as_deref().and_then(|it| auth.user(it).ok());
+    let name = granted.name.as_deref().filter(|_| granted.is_user);
+    let own = name.and_then(|it| auth.user(it).ok());
     granted.rights.level() == Level::Admin
         || own.is_some_and(|own| match query {
             AccountQuery::User(name) => own.name == *name,

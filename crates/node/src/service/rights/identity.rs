@@ -57,13 +57,19 @@ pub struct Granted {
     pub name: Option<Arc<str>>,
     /// What it may do.
     pub rights: Rights,
+    /// Whether the name is that of a user. A token can have the same name.
+    pub(super) is_user: bool,
 }
 
 impl Granted {
     /// A client with a name.
     pub fn new(name: Arc<str>, rights: Rights) -> Self {
         let name = Some(name);
-        Self { name, rights }
+        Self {
+            name,
+            rights,
+            is_user: false,
+        }
     }
 }
 
@@ -122,7 +128,7 @@ impl Identity {
     }
 
     /// A client that this node's token file admits.
-    pub fn admitted(Granted { name, rights }: Granted) -> Self {
+    pub fn admitted(Granted { name, rights, .. }: Granted) -> Self {
         Self {
             kind: Kind::Admitted,
             name,
@@ -199,8 +205,10 @@ impl Identity {
         manager: &impl Knowledge,
     ) -> Result<Granted, AuthError> {
         let is_vouched = || self.via.is_none_or(|via| manager.is_manager(via));
-        let user =
-            |(name, rights): (&Arc<str>, &Rights)| Granted::new(name.clone(), rights.clone());
+        let user = |(name, rights): (&Arc<str>, &Rights)| Granted {
+            is_user: true,
+            ..Granted::new(name.clone(), rights.clone())
+        };
         let is_admitted = self.kind == Kind::Admitted;
         let known = match (&self.token, &self.certificate) {
             (Some(_), _) if is_admitted && is_vouched() => None,
@@ -217,8 +225,9 @@ impl Identity {
             Some(_) => AuthError::WrongToken,
             None => AuthError::NoUser,
         };
+        let is_user = known.as_ref().is_some_and(|it| it.is_user);
         let (name, rights) = match (known, self.kind) {
-            (Some(Granted { name, rights }), _) => (name, rights),
+            (Some(Granted { name, rights, .. }), _) => (name, rights),
             (None, Kind::Unknown) => return Err(refusal),
             (None, Kind::Anonymous) if auth.is_enabled() => return Err(refusal),
             _ if is_vouched() => (self.name.clone(), Rights::ALL),
@@ -229,7 +238,11 @@ impl Identity {
             },
         };
         let rights = rights.within(&self.limit);
-        Ok(Granted { name, rights })
+        Ok(Granted {
+            name,
+            rights,
+            is_user,
+        })
     }
 
     /// What another node needs to judge the request, and to count it towards `client`.

@@ -2,9 +2,10 @@
 
 use std::sync::{Arc, Weak};
 
-use dui_kv::{Auth, AuthError, Change, Keys, Level, Response, Rights, Store};
+use dui_kv::{Auth, AuthError, Change, Keys, LeaseGrantRequest, Level, Response, Rights, Store};
 
 use super::identity::{Granted, Identity, Knowledge, Sender, Via};
+use super::owner::Owner;
 use super::rules::Doorkeeper;
 use crate::handle::Handle;
 use crate::service::access::Service;
@@ -131,6 +132,12 @@ impl Service {
         permitted.map(drop)
     }
 
+    /// The id for a lease that this leader grants to the caller.
+    pub(in crate::service) fn new_lease(&self) -> Result<i64, Error> {
+        let store = self.copy()?;
+        Owner::of(&self.judge(store.auth())?, self.identity()).new_lease(&store)
+    }
+
     /// Writes on this leader, if the caller may.
     pub(in crate::service) async fn write_permitted(
         &self,
@@ -138,10 +145,16 @@ impl Service {
     ) -> Result<Response, Error> {
         let permit = |store: &Store, change: &mut Change| {
             let granted = self.permit(store, |rights| store.permits(rights, change))?;
+            let owner = || Owner::of(&granted, self.identity());
+            if !granted.rights.writable().is_all() {
+                owner().check(store, &granted.rights, change)?;
+            }
+            if let Some(grant) = grant_in(change).filter(|it| it.id == 0) {
+                grant.id = owner().new_lease(store)?;
+            }
             match change {
                 Change::Once(once) if !granted.rights.has_all_keys() => {
-                    let name = granted.name.as_deref().or(self.identity().name());
-                    once.id.series = own_series(once.id.series, name.unwrap_or_default());
+                    once.id.series = owner().series(once.id.series, store.auth());
                 }
                 Change::Alarm(_) => self.audit_forwarded("alarm", &granted, "allowed"),
                 _ if change.is_adoption() => self.audit_forwarded("adopt", &granted, "allowed"),
@@ -180,10 +193,10 @@ impl Service {
     }
 }
 
-/// A repeated request gets the stored answer, whatever keys that shows. So the ids of each limited
-/// client are moved to where no other client's ids are.
-fn own_series(series: u64, name: &str) -> u64 {
-    let hash = blake3::hash(&[&series.to_be_bytes(), name.as_bytes()].concat());
-    let [a, b, c, d, e, f, g, h, ..] = *hash.as_bytes();
-    u64::from_be_bytes([a, b, c, d, e, f, g, h])
+fn grant_in(change: &mut Change) -> Option<&mut LeaseGrantRequest> {
+    match change {
+        Change::Grant(grant) => Some(grant),
+        Change::Once(once) => grant_in(once.change.as_mut()?),
+        _ => None,
+    }
 }

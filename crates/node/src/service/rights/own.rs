@@ -25,12 +25,20 @@ pub(in crate::service) struct Verdict {
     name: Option<String>,
     #[prost(bytes = "vec", tag = "2")]
     rights: Vec<u8>,
+    #[prost(bool, tag = "3")]
+    is_user: bool,
 }
 
 impl Service {
     /// Who the caller is to the managers, and what it may do. A voter answers from its own copy.
     pub async fn rights(&self) -> Result<Granted, Error> {
         self.require(Level::None, "").await
+    }
+
+    /// Like [`Self::rights`], without waiting. `None` if this node has no copy of the users.
+    #[doc(hidden)]
+    pub fn rights_here(&self) -> Option<Result<Granted, Error>> {
+        Some(self.permit(&self.copy().ok()?, |_| true))
     }
 
     /// Like [`Self::rights`], but refuses a caller that lacks `level` for any key. If the call
@@ -41,9 +49,14 @@ impl Service {
             command: command.into(),
         };
         match self.call(demand.clone()).await {
-            Ok(Verdict { name, rights }) => Ok(Granted {
+            Ok(Verdict {
+                name,
+                rights,
+                is_user,
+            }) => Ok(Granted {
                 name: name.map(Into::into),
                 rights: Rights::decode(&rights),
+                is_user,
             }),
             // A leader of an older release has no users, and trusts this node.
             Err(Error::Unsupported(_)) => demand.check(self, &Store::default()),
@@ -81,6 +94,7 @@ impl Call for Demand {
         Ok(Verdict {
             name: granted.name.as_deref().map(str::to_owned),
             rights: granted.rights.encode(),
+            is_user: granted.is_user,
         })
     }
 }

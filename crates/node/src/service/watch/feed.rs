@@ -66,7 +66,7 @@ impl Feeds {
     }
 
     /// A change of users shows here before any later event can be read.
-    pub(super) fn reviews(&self) -> watch::Receiver<()> {
+    pub(crate) fn reviews(&self) -> watch::Receiver<()> {
         self.0.reviews.subscribe()
     }
 
