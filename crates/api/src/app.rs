@@ -14,7 +14,7 @@ use dui_services::Services;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep_until};
 
-use crate::access::auth::{Failures, Policy, Principal, Tokens};
+use crate::access::auth::{Failures, Policy, Tokens};
 use crate::access::rates::Rates;
 use crate::access::users::Users;
 use crate::backups::Backups;
@@ -246,10 +246,9 @@ impl App {
     /// Checks the name and the secret of a token. etcd clients send them as user name and
     /// password. A refusal is not counted, because the name may be that of a user.
     fn login(&self, name: &str, token: &str) -> Login {
-        let client = self.policy().authenticate(true, None, Some(token));
-        match client {
-            Ok(Principal::Anyone) => Login::NotNeeded,
-            Ok(Principal::Token(token)) if token.name() == name => Login::Accepted,
+        match Doorkeeper::token(&*self.0, token) {
+            _ if !self.demands_tokens() => Login::NotNeeded,
+            Some(known) if known.name.as_deref() == Some(name) => Login::Accepted,
             _ => Login::Refused,
         }
     }

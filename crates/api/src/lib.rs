@@ -37,6 +37,7 @@ mod log_limit;
 mod metrics;
 mod queries;
 mod requests;
+mod route;
 mod routes;
 mod server;
 mod services;

@@ -15,10 +15,11 @@ use dui_kv::Limits;
 use utoipa::OpenApi;
 use utoipa::openapi::path::{Operation, PathItem};
 
+use crate::access::auth::Role;
 use crate::access::guard::Routes;
-use crate::access::permission::{Needs, Restricted};
 use crate::app::App;
 use crate::consistent::{elections, lease, locks, txn};
+use crate::consul::{agent, catalog};
 use crate::control::recover::BACKUP_BYTES_MAX;
 use crate::control::{
     cluster, doctor, endpoints, events, health, keys, leader, managers, members, recover, rights,
@@ -30,7 +31,9 @@ use crate::exchange::flat::flatten;
 use crate::exchange::openapi::{
     Always, allow_empty_body, allow_empty_switches, frame, health_port,
 };
+use crate::exchange::paging;
 use crate::exchange::refusal::{Refusal, short};
+use crate::route::Route;
 use crate::services::list;
 use crate::services::own::{self, REGISTRATION_BYTES_MAX};
 use crate::shared::VALUE_BYTES_MAX;
@@ -41,27 +44,35 @@ use crate::{consistent, consul, etcd, queries, shared, ui, watch};
 struct Described {
     path: &'static str,
     operation: fn(&mut PathItem) -> &mut Option<Operation>,
-    needs: Needs,
+    role: Role,
 }
 
-/// Generates the routers and the OpenAPI document from the route table. In the table, an optional
-/// value in brackets sets the maximum body size of a route. Every route of the client port must
-/// have a role, and every admin route must have a command name for the audit log. Otherwise the
-/// table does not compile.
+/// Generates the routers and the OpenAPI document from the route table. A row has:
+///
+/// - the method, the path and the role;
+/// - for an operator's command, its name in the audit log;
+/// - the handler;
+/// - in brackets, the largest body, if it is not the default;
+/// - [`direct`](Route::direct), if the table need not bound the answers of a `get`.
 macro_rules! routes {
     (
-        client { $($method:ident $path:literal $role:ident $(($command:literal))? $($handler:ident)::+ $([$body_bytes_max:expr])?;)+ }
+        client { $($method:ident $path:literal $role:ident $(($command:literal))? $($handler:ident)::+ $([$body_bytes_max:expr])? $(, $direct:ident)?;)+ }
+        consul { $($its_method:ident $its_path:literal $its_role:ident $($its_handler:ident)::+ $([$its_bytes_max:expr])?;)+ }
         health { $($probe:ident $probe_path:literal $($answer:ident)::+;)+ }
     ) => {
         fn client_routes() -> Router<App> {
             let router = Router::new();
             $(
-                let handler = Restricted::new(Needs::$role$(($command))?, $($handler)::+);
-                let router = add(router, $path, $method(handler$(.with_body($body_bytes_max))?));
+                let route = Route::new(Role::$role, $($handler)::+)$(.command($command))?$(.with_body($body_bytes_max))?$(.$direct())?;
+                let router = add(router, $path, $method(route));
+            )+
+            $(
+                let route = Route::new(Role::$its_role, $($its_handler)::+).refusing(consul::refuse);
+                let methods = $its_method(route$(.with_body($its_bytes_max))?);
+                let router = add(router, $its_path, methods.fallback(consul::unknown));
             )+
             router
         }
-
 
         fn health_routes() -> Router<App> {
             let router = Router::new();
@@ -72,7 +83,7 @@ macro_rules! routes {
         const DESCRIBED: &[Described] = &[$(Described {
             path: $path,
             operation: |item| &mut item.$method,
-            needs: Needs::$role$(($command))?,
+            role: Role::$role,
         }),+];
 
         const PROBES: &[&str] = &[$($probe_path),+];
@@ -87,53 +98,53 @@ macro_rules! routes {
 // test checks that these attributes match this table.
 routes! {
     client {
-        get "/" Read root;
+        get "/" Read root, direct;
         get "/openapi.json" Read openapi;
 
-        get "/v1/self" Read members::this;
-        get "/v1/status" Read status::status;
-        get "/v1/health" Read health::report;
-        get "/v1/cluster" Read cluster::cluster;
+        get "/v1/self" Read members::this, direct;
+        get "/v1/status" Read status::status, direct;
+        get "/v1/health" Read health::report, direct;
+        get "/v1/cluster" Read cluster::cluster, direct;
         get "/v1/members" Read members::members;
         get "/v1/members/{member}" Read members::member;
         get "/v1/members/{member}/why" Read members::why;
         post "/v1/members/{member}/forget" Admin("forget") members::forget;
         post "/v1/leave" Admin("leave") members::leave;
-        get "/v1/endpoints" Read endpoints::endpoints;
+        get "/v1/endpoints" Read endpoints::endpoints, direct;
         get "/v1/timeline" Read timeline::timeline;
         get "/v1/discovery" Read members::discovery;
         post "/v1/doctor" Admin("doctor") doctor::doctor;
-        get "/v1/keys" Read keys::keys;
-        get "/v1/rights" Read rights::rights;
+        get "/v1/keys" Read keys::keys, direct;
+        get "/v1/rights" Read rights::rights, direct;
 
-        get "/v1/leader" Read leader::leader;
+        get "/v1/leader" Read leader::leader, direct;
         post "/v1/leader" Admin("move") leader::hand_over;
         get "/v1/views" Read views::views;
         get "/v1/managers" Read managers::managers;
-        get "/v1/managers:lag" Read managers::lag;
+        get "/v1/managers:lag" Read managers::lag, direct;
         post "/v1/managers/{member}/promote" Admin("promote") managers::promote;
         post "/v1/managers/{member}/demote" Admin("demote") managers::demote;
         post "/v1/recover" Admin("recover") recover::recover;
-        get "/v1/backup" Admin("backup") recover::backup;
+        get "/v1/backup" Admin("backup") recover::backup, direct;
         put "/v1/restore" Admin("restore") recover::restore [|_| BACKUP_BYTES_MAX];
 
-        get "/v1/shared" Read shared::list;
+        get "/v1/shared" Read shared::list, direct;
         put "/v1/shared" Write shared::put_by_query [|_| VALUE_BYTES_MAX];
         delete "/v1/shared" Write shared::delete_by_query;
-        get "/v1/shared/{*key}" Read shared::read;
+        get "/v1/shared/{*key}" Read shared::read, direct;
         put "/v1/shared/{*key}" Write shared::put [|_| VALUE_BYTES_MAX];
         delete "/v1/shared/{*key}" Write shared::delete;
         get "/v1/shared:keys" Read shared::keys::list;
-        get "/v1/shared:count" Read shared::keys::count;
-        get "/v1/consistent" Read consistent::list;
+        get "/v1/shared:count" Read shared::keys::count, direct;
+        get "/v1/consistent" Read consistent::list, direct;
         put "/v1/consistent" Write consistent::put_by_query [Limits::request_bytes];
         delete "/v1/consistent" Write consistent::delete_by_query;
-        get "/v1/consistent/{*key}" Read consistent::read;
+        get "/v1/consistent/{*key}" Read consistent::read, direct;
         put "/v1/consistent/{*key}" Write consistent::put [Limits::request_bytes];
         delete "/v1/consistent/{*key}" Write consistent::delete;
         get "/v1/consistent:keys" Read consistent::keys::list;
-        get "/v1/consistent:count" Read consistent::keys::count;
-        get "/v1/consistent:versions" Read consistent::versions::list;
+        get "/v1/consistent:count" Read consistent::keys::count, direct;
+        get "/v1/consistent:versions" Read consistent::versions::list, direct;
         post "/v1/consistent:txn" Write txn::txn [txn::bytes_max];
         post "/v1/consistent:compact" Write txn::compact;
         get "/v1/leases" Read lease::list;
@@ -168,7 +179,29 @@ routes! {
         post "/v1/queries/{name}" Write queries::query;
         post "/v1/queries/{name}/next" Write queries::next;
         post "/v1/answers/{id}" Write queries::answer;
-        get "/v1/watch" Read watch::watch;
+        get "/v1/watch" Read watch::watch, direct;
+    }
+    consul {
+        get "/v1/agent/self" Read agent::this;
+        get "/v1/agent/members" Read agent::members;
+        get "/v1/agent/services" Read agent::services;
+        get "/v1/agent/checks" Read agent::checks;
+        put "/v1/agent/service/register" Write agent::register [|_| REGISTRATION_BYTES_MAX];
+        put "/v1/agent/service/deregister/{*id}" Write agent::deregister;
+        put "/v1/agent/service/maintenance/{*id}" Write agent::maintenance;
+        put "/v1/agent/maintenance" Write agent::node_maintenance;
+        put "/v1/agent/check/pass/{*id}" Write agent::pass;
+        put "/v1/agent/check/warn/{*id}" Write agent::warn;
+        put "/v1/agent/check/fail/{*id}" Write agent::fail;
+        put "/v1/agent/check/update/{*id}" Write agent::update [|_| REGISTRATION_BYTES_MAX];
+        get "/v1/status/leader" Read agent::leader;
+        get "/v1/catalog/datacenters" Read catalog::datacenters;
+        get "/v1/catalog/nodes" Read catalog::nodes;
+        get "/v1/catalog/services" Read catalog::services;
+        get "/v1/catalog/service/{*name}" Read catalog::service;
+        get "/v1/health/service/{*name}" Read catalog::health;
+        get "/v1/health/checks/{*name}" Read catalog::checks;
+        get "/v1/health/state/{*state}" Read catalog::state;
     }
     health {
         get "/healthz" health::live;
@@ -210,7 +243,7 @@ pub(crate) fn unguarded(app: App) -> Router {
         // Etcd serves its metrics on the client port, so scrapers look for them there.
         .route(
             "/metrics",
-            get(Restricted::new(Needs::Read, health::scrape)),
+            get(Route::new(Role::Read, health::scrape).direct()),
         )
         .fallback(other_path)
         .method_not_allowed_fallback(wrong_method)
@@ -262,7 +295,7 @@ fn document() -> utoipa::openapi::OpenApi {
         let item = document.paths.paths.get_mut(&path);
         if let Some(operation) = item.and_then(|item| (described.operation)(item).as_mut()) {
             let extensions = operation.extensions.get_or_insert_default();
-            extensions.insert("x-dui-role".into(), described.needs.role().as_str().into());
+            extensions.insert("x-dui-role".into(), described.role.as_str().into());
             allow_empty_body(operation);
             allow_empty_switches(operation);
         }
@@ -275,17 +308,18 @@ fn document() -> utoipa::openapi::OpenApi {
     }
     if let Some(components) = &mut document.components {
         flatten(&mut components.schemas);
+        paging::describe(components);
     }
     document
 }
 
-/// Handles all paths that are not in the route table. Some of these paths belong to
-/// the APIs of etcd and of Consul, which have their own tables.
+/// Handles all paths that are not in the route table. Those of etcd's API have a table of
+/// their own.
 async fn other_path(State(app): State<App>, request: Request) -> Result<Response, Refusal> {
     match Call::of(&request) {
         Some(call) => etcd::handle(&app, call, request).await,
         None if consul::has(request.uri().path()) => {
-            Ok(Box::pin(consul::handle(app, request)).await)
+            Ok(consul::unknown(request.uri().clone()).await)
         }
         None => Err(unknown_path(request.uri().clone()).await),
     }
@@ -438,6 +472,13 @@ mod tests {
             })
             .collect();
         assert_eq!(described, ROUTES);
+    }
+
+    #[test]
+    fn every_admin_route_is_audited() {
+        let rows = include_str!("routes.rs").lines().map(str::split_whitespace);
+        let roles: Vec<_> = rows.filter_map(|mut row| row.nth(2)).collect();
+        assert!(roles.contains(&r#"Admin("leave")"#) && !roles.contains(&"Admin"));
     }
 
     #[test]

@@ -74,6 +74,7 @@ interface Rights {
   role: "none" | "read" | "write" | "admin";
   read: KeyRange[];
   write: KeyRange[];
+  services?: string[];
 }
 
 interface Moment {

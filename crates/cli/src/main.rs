@@ -209,13 +209,12 @@ fn generate_token(
     TokenCommand::Generate {
         role,
         name,
-        mut prefix,
+        prefix,
         service,
         out,
     }: TokenCommand,
 ) -> Result<(), Failure> {
-    prefix.extend(service.iter().map(|name| dui_api::service_prefix(name)));
-    let lines = token::generate(role, &name, prefix, out.as_deref())?;
+    let lines = token::generate(role, &name, prefix, service, out.as_deref())?;
     let screen = screen::Screen::stdout();
     screen.write(lines.as_bytes())?;
     if screen.is_a_terminal() {

@@ -85,6 +85,7 @@ pub(crate) fn generate(
     role: Role,
     name: &str,
     prefixes: Vec<String>,
+    services: Vec<String>,
     out: Option<&Path>,
 ) -> Result<Secret, Failure> {
     let mut bytes = Zeroizing::new([0; TOKEN_BYTES]);
@@ -93,6 +94,7 @@ pub(crate) fn generate(
     let secret = Secret::new(URL_SAFE_NO_PAD.encode(&bytes[..]));
     let line = Token::new(role, name, &secret).map_err(|bad| Failure::usage(bad.to_string()))?;
     let line = line.with_prefixes(prefixes.into_iter().map(Vec::from).collect());
+    let line = line.and_then(|line| line.with_services(services));
     let line = line.map_err(|bad| Failure::usage(bad.to_string()))?;
     let secret = Secret::new(format!("{}\n", secret.as_str()));
     match out {
@@ -113,7 +115,7 @@ mod tests {
 
     #[test]
     fn the_line_is_for_nodes_and_the_rest_for_the_client() {
-        let both = generate(Role::Write, "deploy", Vec::new(), None).unwrap();
+        let both = generate(Role::Write, "deploy", Vec::new(), Vec::new(), None).unwrap();
         let (line, secret) = both.split_once('\n').unwrap();
         let secret = secret.trim_end();
         assert!(line.starts_with("write:deploy:"), "{line}");
@@ -129,14 +131,14 @@ mod tests {
     fn a_token_in_a_file_is_its_owners_alone_and_read_back() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("token");
-        let line = generate(Role::Admin, "ops", Vec::new(), Some(&path)).unwrap();
+        let line = generate(Role::Admin, "ops", Vec::new(), Vec::new(), Some(&path)).unwrap();
         assert_eq!(line.lines().count(), 1);
         let secret = of_file(&path).unwrap();
         let known = Token::new(Role::Admin, "ops", &secret).unwrap();
         assert_eq!(known.to_string(), line.trim_end());
         std::fs::write(&path, text_file::tests::of_powershell(&secret)).unwrap();
         assert_eq!(of_file(&path).unwrap(), secret);
-        let again = generate(Role::Admin, "ops", Vec::new(), Some(&path)).unwrap_err();
+        let again = generate(Role::Admin, "ops", Vec::new(), Vec::new(), Some(&path)).unwrap_err();
         assert!(again.text.contains("left as it is"), "{}", again.text);
     }
 
@@ -153,6 +155,6 @@ mod tests {
 
     #[test]
     fn a_name_that_no_line_can_have_is_refused() {
-        assert!(generate(Role::Read, "a:b", Vec::new(), None).is_err());
+        assert!(generate(Role::Read, "a:b", Vec::new(), Vec::new(), None).is_err());
     }
 }

@@ -114,7 +114,7 @@ pub use services::{HeldInstance, ServiceQuery};
 pub use shared::{Ack, Entries, WriteOptions};
 pub use status::{DiskUse, MemberCounts, NodeStatus, SharedUse};
 #[doc(hidden)]
-pub use subject::common_name;
+pub use subject::{common_name, last_common_name};
 pub use time::{parse_duration, rfc3339};
 pub use timeline::{Timeline, TimelineEvent};
 pub use txn::{Compare, Comparison, Txn, TxnOperation, TxnOperationResult, TxnResult};

@@ -18,6 +18,9 @@ pub struct Rights {
     pub read: Vec<KeyRange>,
     /// The keys that the client may write and delete, sorted.
     pub write: Vec<KeyRange>,
+    /// The services that the client's token names. They need no keys.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub services: Vec<String>,
 }
 
 /// A range of keys. In its texts, `%`, control characters and bytes that are not UTF-8 are

@@ -15,17 +15,33 @@ const COMMON_NAME: [u8; 3] = [0x55, 0x04, 0x03];
 
 /// Finds the common name in the contents of a `Name` (RFC 5280, section 4.1.2.4). The
 /// contents are sets of pairs. Each pair has an object id and a value.
-pub fn common_name(mut subject: &[u8]) -> Option<&str> {
+pub fn common_name(subject: &[u8]) -> Option<&str> {
+    text(common_names(subject)?.first()?)
+}
+
+/// Like [`common_name`], for the last one. It is the user that etcd sees in a certificate.
+#[doc(hidden)]
+pub fn last_common_name(subject: &[u8]) -> Option<&str> {
+    text(common_names(subject)?.last()?)
+}
+
+/// The DER values of all common names.
+fn common_names(mut subject: &[u8]) -> Option<Vec<&[u8]>> {
+    let mut names = Vec::new();
     while !subject.is_empty() {
         let mut set = value(&mut subject, &[SET])?;
         while !set.is_empty() {
             let mut pair = value(&mut set, &[SEQUENCE])?;
             if value(&mut pair, &[OBJECT_ID])? == COMMON_NAME {
-                return std::str::from_utf8(value(&mut pair, &TEXTS)?).ok();
+                names.push(pair);
             }
         }
     }
-    None
+    Some(names)
+}
+
+fn text(mut der: &[u8]) -> Option<&str> {
+    std::str::from_utf8(value(&mut der, &TEXTS)?).ok()
 }
 
 /// Reads the next DER value, and advances `der` past it. Returns the contents of the

@@ -247,8 +247,7 @@ fn admit(
     let client = match checked {
         Ok(client) => client,
         Err(refusal) => {
-            let connection = request.extensions().get::<Connection>();
-            let name = connection.and_then(|connection| connection.certificate.as_deref());
+            let name = Shown::of(call, request).certificate.map(|it| &*it.line);
             app.failures().note_with(&refusal, peer(request), name);
             // The rate limit also applies to refused requests from other hosts. Such requests
             // are counted by IP address.
@@ -293,7 +292,10 @@ fn admit(
 fn consumer(client: Option<&Principal>, request: &Request) -> Option<Consumer> {
     match client {
         Some(Principal::Token(token)) => Some(Consumer::Named(token.shared_name().clone())),
-        Some(Principal::User(user)) => user.granted.name.clone().map(Consumer::Named),
+        // A token can have the same name, but no colon.
+        Some(user @ Principal::User(_)) => {
+            Some(Consumer::Named(format!("user:{}", user.name()?).into()))
+        }
         Some(Principal::Anyone) | None => {
             let ip = peer(request).filter(|ip| !ip.is_loopback());
             ip.map(Consumer::at)
@@ -378,7 +380,7 @@ fn check(
     let Shown { token, certificate } = Shown::of(call, request);
     let client = match user {
         Some(user) => Ok(Principal::User(user)),
-        None => policy.authenticate(is_local(request), certificate, token),
+        None => policy.authenticate(is_local(request), certificate.map(|it| &*it.line), token),
     };
     let client = match client {
         Ok(client) => Some(client),

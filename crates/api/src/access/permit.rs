@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use dui_client::Code;
-use dui_node::service::{Error, Service};
+use dui_node::service::{Error, Granted, Service};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -18,26 +18,42 @@ use crate::exchange::refusal::Refusal;
 pub(crate) struct Permit {
     client: Principal,
     policies: watch::Receiver<Policy>,
+    /// The service of a user whom this node's own copy knows.
+    judge: Option<Service>,
 }
 
 impl Permit {
     pub(crate) fn new(app: &App, client: Principal) -> Self {
-        let policies = match &client {
-            Principal::User(user) => policies_for(user.clone(), app),
-            _ => app.policies(),
+        let Principal::User(user) = &client else {
+            return Self::judged(app, client);
         };
-        Self { client, policies }
+        let service = app.etcd().service().clone();
+        let service = service.acting_for(user.identity.clone());
+        Self {
+            policies: policies_for(user.clone(), service.clone(), app),
+            // A copy that is behind would take a new right for a lost one.
+            judge: (keeps(user, service.rights_here()) == Some(true)).then_some(service),
+            client,
+        }
     }
 
     /// For a request that the managers keep judging, which they do exactly for a user.
     pub(crate) fn judged(app: &App, client: Principal) -> Self {
-        let policies = app.policies();
-        Self { client, policies }
+        Self {
+            client,
+            policies: app.policies(),
+            judge: None,
+        }
     }
 
     /// Whether the client has lost its access to the node, for example because its token was
     /// removed.
     pub(crate) fn is_revoked(&self) -> bool {
+        if let (Principal::User(user), Some(judge)) = (&self.client, &self.judge)
+            && keeps(user, judge.rights_here()) == Some(false)
+        {
+            return true;
+        }
         !self.policies.borrow().admits(&self.client)
     }
 
@@ -56,7 +72,10 @@ impl Permit {
         tokio::select! {
             biased;
             () = self.revoked() => Err(Self::refusal()),
-            answer = waiting => Ok(answer),
+            answer = waiting => match self.is_revoked() {
+                true => Err(Self::refusal()),
+                false => Ok(answer),
+            },
         }
     }
 
@@ -73,25 +92,26 @@ impl Permit {
 }
 
 /// A policy that admits nobody from the moment when `user` lacks a right that it had.
-fn policies_for(user: Arc<User>, app: &App) -> watch::Receiver<Policy> {
+fn policies_for(user: Arc<User>, service: Service, app: &App) -> watch::Receiver<Policy> {
     let (sender, policies) = watch::channel(app.policy().clone());
-    let service: Service = app
-        .etcd()
-        .service()
-        .clone()
-        .acting_for(user.identity.clone());
     tokio::spawn(async move {
-        let had = &user.granted.rights;
         while timeout(VERDICT_MAX, sender.closed()).await.is_err() {
-            match service.rights().await {
-                Ok(now) if now.rights.within(had) == *had => {}
-                Ok(_) | Err(Error::Denied(_)) => return drop(sender.send(Policy::Nobody)),
-                // Without a leader, no right changes.
-                Err(_) => {}
+            if keeps(&user, Some(service.rights().await)) == Some(false) {
+                return drop(sender.send(Policy::Nobody));
             }
         }
     });
     policies
+}
+
+/// Whether `user` keeps all its rights under this verdict. `None` if nobody could judge.
+fn keeps(user: &User, verdict: Option<Result<Granted, Error>>) -> Option<bool> {
+    let had = &user.granted.rights;
+    match verdict? {
+        Ok(now) => Some(now.rights.within(had) == *had),
+        Err(Error::Denied(_)) => Some(false),
+        Err(_) => None,
+    }
 }
 
 #[cfg(test)]
@@ -112,6 +132,7 @@ mod tests {
         let permit = Permit {
             client: client.unwrap(),
             policies: policies.subscribe(),
+            judge: None,
         };
         assert!(permit.is_revoked());
     }

@@ -10,12 +10,13 @@ use crate::access::auth::{Policy, Principal};
 use crate::access::users::Credential;
 use crate::etcd::{self, Call};
 use crate::server::connection::Connection;
+use crate::server::tls::name::Names;
 
 #[derive(Clone, Copy)]
 pub(super) struct Shown<'a> {
     pub(super) token: Option<&'a str>,
-    /// The name in a certificate that this node has verified.
-    pub(super) certificate: Option<&'a str>,
+    /// A certificate that this node has verified.
+    pub(super) certificate: Option<&'a Names>,
 }
 
 impl<'a> Shown<'a> {
@@ -42,8 +43,8 @@ impl<'a> Shown<'a> {
         };
         match (self.token, self.certificate) {
             (Some(token), _) if Auth::is_login(token) => Some(Credential::Login(token.into())),
-            (None, Some(name)) if tokens.find_certificate(name).is_none() => {
-                Some(Credential::Certificate(name.into()))
+            (None, Some(names)) if tokens.find_certificate(&names.line).is_none() => {
+                Some(Credential::Certificate(names.user.clone()))
             }
             _ => None,
         }
@@ -61,7 +62,7 @@ impl<'a> Shown<'a> {
         let has_line = |name| matches!(policy, Policy::Tokens(it) if it.name_certificate(name));
         match (self.token.filter(|it| !it.is_empty()), self.certificate) {
             (Some(token), _) => identity.with_token(token),
-            (None, Some(name)) if !has_line(name) => identity.with_certificate(name),
+            (None, Some(names)) if !has_line(&names.line) => identity.with_certificate(&names.user),
             (None, _) => identity,
         }
     }

@@ -1,7 +1,8 @@
 //! Users: remembers what the managers have said about the clients that the token file does not know.
 //!
 //! This only opens the door, and gives the rights to what a node does by itself, such as shared
-//! entries. The managers judge each request for consistent entries anew.
+//! entries. The managers judge each request for consistent entries anew. A node with a copy of the
+//! users needs no verdict of another node.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -26,6 +27,15 @@ pub(crate) enum Credential {
     Certificate(String),
 }
 
+impl Credential {
+    fn identity(&self) -> Arc<Identity> {
+        Arc::new(match self {
+            Self::Login(token) => Identity::unknown().with_token(token),
+            Self::Certificate(name) => Identity::unknown().with_certificate(name),
+        })
+    }
+}
+
 /// What this node remembers of a credential.
 pub(crate) enum Remembered {
     Current(Arc<User>),
@@ -47,12 +57,18 @@ struct Verdict {
 impl Users {
     /// Never waits. It may ask the managers in the background.
     pub(crate) fn recall(&self, credential: &Credential, service: &Service) -> Remembered {
+        let identity = credential.identity();
+        let here = service.clone().acting_for(identity.clone()).rights_here();
+        if let Some(Ok(granted)) = here {
+            return Remembered::Current(User { granted, identity }.into());
+        }
         let mut all = self.all();
         let Some(verdict) = all.get_mut(credential) else {
             return Remembered::Nothing;
         };
         let age = verdict.at.elapsed();
-        if age > VERDICT_MAX {
+        // If this node's copy refuses, only the leader can tell whether that copy is behind.
+        if age > VERDICT_MAX || here.is_some() {
             return Remembered::Outdated;
         }
         if age > VERDICT_MAX / 2 && !std::mem::replace(&mut verdict.is_renewed, true) {
@@ -68,10 +84,7 @@ impl Users {
         credential: Credential,
         service: Service,
     ) -> Result<Arc<User>, Error> {
-        let identity = Arc::new(match &credential {
-            Credential::Login(token) => Identity::unknown().with_token(token),
-            Credential::Certificate(name) => Identity::unknown().with_certificate(name),
-        });
+        let identity = credential.identity();
         let (at, service) = (Instant::now(), service.acting_for(identity.clone()));
         let asked = service.with_timeout(ASK_MAX).rights().await;
         let mut all = self.all();

@@ -19,9 +19,10 @@ use crate::access::auth::Principal;
 use crate::app::App;
 use crate::exchange::answer::Json;
 use crate::exchange::body::Body;
+use crate::exchange::building::Attempt;
 use crate::exchange::extract::{Query, Segment};
-use crate::exchange::in_flight::InFlight;
 use crate::exchange::openapi::{AgreedReads, AgreedWrites, Always, Octets};
+use crate::exchange::paging::{Page, PageQuery};
 use crate::exchange::refusal::Refusal;
 
 #[derive(Deserialize, IntoParams)]
@@ -135,15 +136,20 @@ pub(crate) async fn resign(
 
 /// The leaders of all elections, and the other candidates.
 #[utoipa::path(
-    get, path = "/v1/elections", operation_id = "listElections", tag = "consistent",
-    responses((status = 200, body = ElectionList, description = "All elections that have at least one candidate"), Always, AgreedReads)
+    get, path = "/v1/elections", operation_id = "listElections", tag = "consistent", params(PageQuery),
+    responses(
+        (status = 200, body = ElectionList, description = "All elections that have at least one candidate"),
+        (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`, `bad_cursor`"),
+        Always,
+        AgreedReads,
+    )
 )]
 pub(crate) async fn list(
     State(app): State<App>,
-    in_flight: InFlight,
-) -> Result<Json<ElectionList>, Refusal> {
-    let elections = queue::all(&app, &in_flight, false).await?;
-    Ok(Json(ElectionList { elections }))
+    Query(page): Query<PageQuery>,
+) -> Result<Json<Page<ElectionList>>, Refusal> {
+    let (elections, cursor) = queue::all(&app, page, false).await?;
+    Ok(Page::json(ElectionList { elections }, cursor))
 }
 
 /// The leader of an election, and the other candidates.
@@ -165,8 +171,9 @@ pub(crate) async fn look(
     client: Principal,
     Segment(name): Segment,
     Query(query): Query<LookQuery>,
+    attempt: Attempt,
 ) -> Result<Json<LockQueue>, Refusal> {
-    queue::look(&app, client, name, query).await
+    queue::look(&app, client, name, query, attempt).await
 }
 
 /// Checks the value that a candidate announces. Refuses an empty value, and a value that begins

@@ -16,6 +16,7 @@ use crate::app::App;
 use crate::exchange::answer::Json;
 use crate::exchange::extract::{Query, Segment};
 use crate::exchange::openapi::{AgreedReads, AgreedWrites, Always};
+use crate::exchange::paging::{Page, PageQuery, Paging};
 use crate::exchange::refusal::Refusal;
 
 /// How many keys of a lease are shown.
@@ -148,14 +149,27 @@ pub(crate) async fn revoke(
 
 /// All leases.
 #[utoipa::path(
-    get, path = "/v1/leases", operation_id = "listLeases", tag = "consistent",
-    responses((status = 200, body = LeaseList, description = "The ids of all leases"), Always, AgreedReads)
+    get, path = "/v1/leases", operation_id = "listLeases", tag = "consistent", params(PageQuery),
+    responses(
+        (status = 200, body = LeaseList, description = "The ids of all leases"),
+        (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`, `bad_cursor`"),
+        Always,
+        AgreedReads,
+    )
 )]
-pub(crate) async fn list(State(app): State<App>) -> Result<Json<LeaseList>, Refusal> {
+pub(crate) async fn list(
+    State(app): State<App>,
+    Query(page): Query<PageQuery>,
+) -> Result<Json<Page<LeaseList>>, Refusal> {
+    let paging = Paging::new(page)?;
     let list = app.service().leases().await.map_err(unread)?;
-    let leases = list.leases.into_iter().map(|lease| lease_id(lease.id));
-    let leases = leases.collect();
-    Ok(Json(LeaseList { leases }))
+    let mut leases = list
+        .leases
+        .into_iter()
+        .map(|lease| lease_id(lease.id))
+        .collect();
+    let cursor = paging.cut(&mut leases, |id: &String| vec![id.clone()]);
+    Ok(Page::json(LeaseList { leases }, cursor))
 }
 
 fn shown(id: i64, ttl: i64) -> Lease {

@@ -16,9 +16,10 @@ use crate::access::auth::Principal;
 use crate::app::App;
 use crate::exchange::answer::Json;
 use crate::exchange::body::Body;
+use crate::exchange::building::Attempt;
 use crate::exchange::extract::{Query, Segment};
-use crate::exchange::in_flight::InFlight;
 use crate::exchange::openapi::{AgreedReads, AgreedWrites, Always, Octets};
+use crate::exchange::paging::{Page, PageQuery};
 use crate::exchange::refusal::Refusal;
 
 #[derive(Deserialize, IntoParams)]
@@ -114,15 +115,20 @@ pub(crate) async fn release(
 
 /// All locks, each with its holders and its waiting clients.
 #[utoipa::path(
-    get, path = "/v1/locks", operation_id = "listLocks", tag = "consistent",
-    responses((status = 200, body = LockList, description = "All locks that are currently held"), Always, AgreedReads)
+    get, path = "/v1/locks", operation_id = "listLocks", tag = "consistent", params(PageQuery),
+    responses(
+        (status = 200, body = LockList, description = "All locks that are currently held"),
+        (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`, `bad_cursor`"),
+        Always,
+        AgreedReads,
+    )
 )]
 pub(crate) async fn list(
     State(app): State<App>,
-    in_flight: InFlight,
-) -> Result<Json<LockList>, Refusal> {
-    let locks = queue::all(&app, &in_flight, true).await?;
-    Ok(Json(LockList { locks }))
+    Query(page): Query<PageQuery>,
+) -> Result<Json<Page<LockList>>, Refusal> {
+    let (locks, cursor) = queue::all(&app, page, true).await?;
+    Ok(Page::json(LockList { locks }, cursor))
 }
 
 /// One lock, with its holders and its waiting clients.
@@ -141,6 +147,7 @@ pub(crate) async fn look(
     client: Principal,
     Segment(name): Segment,
     Query(query): Query<LookQuery>,
+    attempt: Attempt,
 ) -> Result<Json<LockQueue>, Refusal> {
-    queue::look(&app, client, name, query).await
+    queue::look(&app, client, name, query, attempt).await
 }

@@ -20,7 +20,8 @@ use crate::access::auth::Principal;
 use crate::access::permit::Permit;
 use crate::app::App;
 use crate::exchange::answer::Json;
-use crate::exchange::in_flight::InFlight;
+use crate::exchange::building::Attempt;
+use crate::exchange::paging::{PageQuery, Paging};
 use crate::exchange::refusal::{Refusal, short};
 
 /// The longest wait of one request. To wait longer, a client sends another request.
@@ -35,8 +36,6 @@ const NAME_BYTES_MAX: usize = 1_000;
 const WAITING_MAX: usize = 100;
 /// The maximum number of clients that can hold a lock at the same time.
 pub(super) const SLOTS_MAX: u32 = 100;
-/// The JSON size of one queue entry, excluding its value.
-const PLACE_BYTES: usize = 512;
 
 /// The query parameters with which a client waits for a change of a lock or election.
 #[derive(Deserialize, IntoParams)]
@@ -85,7 +84,13 @@ pub(super) async fn take(
     let service = app.service();
     let waiting = service.wait(wanted.clone());
     let permit = Permit::judged(app, client);
-    let standing = permit.wait_for(timeout(time, waiting)).await?;
+    let standing = permit.wait_for(timeout(time, waiting)).await;
+    if standing.is_err() {
+        // The client would become a holder that releases nothing. If the managers refuse this
+        // deletion, they have seen the loss of the right too, and remove the place.
+        let _ = leave(app, name.clone(), wanted.lease, Once(None)).await;
+    }
+    let standing = standing?;
     let standing = standing.map_err(|_| held(&name, b""))?.map_err(unwritten)?;
     if !standing.is_held {
         return Err(held(&name, &standing.first));
@@ -147,6 +152,7 @@ pub(super) async fn look(
     client: Principal,
     name: String,
     query: LookQuery,
+    attempt: Attempt,
 ) -> Result<Json<LockQueue>, Refusal> {
     let known = match query.after.as_deref() {
         Some(after) => after.parse::<i64>().ok().filter(|after| *after >= 0),
@@ -160,6 +166,11 @@ pub(super) async fn look(
     let wait_ms = match query.after {
         Some(_) => wait_ms(query.wait.as_deref())?,
         None => 0,
+    };
+    let wait_ms = if wait_ms > 0 && attempt.may_wait() {
+        wait_ms
+    } else {
+        0
     };
     let mut looked = Looked {
         name: checked(name)?.into(),
@@ -180,25 +191,25 @@ pub(super) async fn look(
     Ok(Json(shown(queue, now_ms())))
 }
 
-/// Lists all locks, or all elections.
+/// Lists locks or elections, and returns the cursor of the next page.
 pub(super) async fn all(
     app: &App,
-    in_flight: &InFlight,
+    page: PageQuery,
     are_locks: bool,
-) -> Result<Vec<LockQueue>, Refusal> {
+) -> Result<(Vec<LockQueue>, Option<String>), Refusal> {
+    let paging = Paging::new(page)?;
     let Queues { queues } = app.service().queues().await.map_err(unread)?;
     let is_wanted = |queue: &Queue| {
         let first = queue.places.first();
         first.is_some_and(|first| of_lock(&first.value).is_some() == are_locks)
     };
-    let queues: Vec<Queue> = queues.into_iter().filter(is_wanted).collect();
-    let places = queues.iter().flat_map(|queue| &queue.places);
-    in_flight
-        .answer_more(places.map(|it| PLACE_BYTES + 2 * it.value.len()).sum())
-        .await?;
+    let mut queues: Vec<Queue> = queues.into_iter().filter(is_wanted).collect();
+    // One character for each byte keeps the order, also of names that are not UTF-8.
+    let key = |it: &Queue| vec![it.name.iter().copied().map(char::from).collect()];
+    let cursor = paging.cut(&mut queues, key);
     let now_ms = now_ms();
     let queues = queues.into_iter().map(|queue| shown(queue, now_ms));
-    Ok(queues.collect())
+    Ok((queues.collect(), cursor))
 }
 
 /// Encodes the value of an entry in a lock's queue. The value contains the number of slots, and a

@@ -2,20 +2,55 @@
 //!
 //! They follow Consul's habits, not ours: errors are plain text, and unknown parameters are ignored.
 
-mod agent;
-mod catalog;
+pub(crate) mod agent;
+pub(crate) mod catalog;
 mod json;
 mod parameters;
 mod registration;
 
-use axum::extract::{FromRequestParts, Request};
-use axum::http::{Method, StatusCode};
+use axum::extract::{FromRequestParts, Path};
+use axum::http::request::Parts;
+use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 
-use crate::access::sender::identity;
 use crate::app::App;
+use crate::exchange::refusal::Refusal;
 use crate::services::reader::Reader;
 use parameters::{Failure, Parameters};
+
+type Answer = Result<Response, Failure>;
+
+/// A request to one of Consul's routes.
+pub(crate) struct Asked {
+    reader: Reader,
+    parameters: Parameters,
+    /// The id or the name at the end of the path. It can have slashes.
+    last: Option<String>,
+}
+
+impl FromRequestParts<App> for Asked {
+    type Rejection = Failure;
+
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Failure> {
+        parameters::decoded(parts.uri.path())?;
+        let last = Path::<String>::from_request_parts(parts, app).await;
+        Ok(Self {
+            reader: Reader::from_request_parts(parts, app).await?,
+            parameters: Parameters::of(&parts.uri)?,
+            last: last.ok().map(|it| it.0),
+        })
+    }
+}
+
+impl Asked {
+    fn last(&self) -> &str {
+        self.last.as_deref().unwrap_or_default()
+    }
+}
+
+pub(crate) fn refuse(refusal: Refusal) -> Response {
+    Failure::from(refusal).into_response()
+}
 
 /// The parts of Consul's API that dui does not have, and what to use instead.
 const ELSEWHERE: [(&[&str], &str); 4] = [
@@ -39,58 +74,25 @@ const ELSEWHERE: [(&[&str], &str); 4] = [
 
 /// Whether this path is one of Consul's. Our own routes come first.
 pub(crate) fn has(path: &str) -> bool {
-    let area = path
-        .strip_prefix("/v1/")
-        .and_then(|rest| rest.split('/').next());
-    area.is_some_and(|area| {
-        matches!(area, "agent" | "catalog" | "health" | "status") || instead_of(area).is_some()
-    })
+    matches!(area(path), "agent" | "catalog" | "health" | "status") || instead_of(path).is_some()
 }
 
-fn instead_of(area: &str) -> Option<&'static str> {
-    ELSEWHERE
-        .iter()
-        .find(|it| it.0.contains(&area))
-        .map(|it| it.1)
+fn area(path: &str) -> &str {
+    let rest = path.strip_prefix("/v1/").unwrap_or_default();
+    rest.split('/').next().unwrap_or_default()
 }
 
-/// Answers a request whose path [`has`] accepted.
-pub(crate) async fn handle(app: App, request: Request) -> Response {
-    let app = app.acting_for(identity(request.extensions()));
-    route(app, request)
-        .await
-        .unwrap_or_else(IntoResponse::into_response)
+fn instead_of(path: &str) -> Option<&'static str> {
+    let found = ELSEWHERE.iter().find(|it| it.0.contains(&area(path)));
+    found.map(|it| it.1)
 }
 
-async fn route(app: App, request: Request) -> Result<Response, Failure> {
-    let (mut parts, body) = request.into_parts();
-    let reader = Reader::from_request_parts(&mut parts, &app).await?;
-    let parameters = Parameters::of(&parts.uri)?;
-    let path = parameters::decoded(parts.uri.path())?;
-    // The last part is an id or a name, which can have slashes.
-    let path: Vec<&str> = path.splitn(6, '/').skip(2).collect();
-    if let Some(instead) = path.first().and_then(|area| instead_of(area)) {
+/// Answers a request for Consul that the table of routes does not have.
+pub(crate) async fn unknown(uri: Uri) -> Response {
+    let none = "dui serves no such route of Consul with this method: docs/services.md lists its routes, and /openapi.json dui's own";
+    match instead_of(uri.path()) {
         // 404 would tell a client that its key does not exist.
-        return Err(Failure(StatusCode::NOT_IMPLEMENTED, instead.into()));
+        Some(instead) => (StatusCode::NOT_IMPLEMENTED, instead).into_response(),
+        None => (StatusCode::NOT_FOUND, none).into_response(),
     }
-    let answer = match parts.method {
-        Method::GET | Method::HEAD => match agent::read(&reader, &path).await? {
-            None => catalog::read(&reader, &path, &parameters).await?,
-            answer => answer,
-        },
-        Method::PUT => {
-            agent::write(
-                &reader,
-                &path,
-                &parameters,
-                Request::from_parts(parts, body),
-            )
-            .await?
-        }
-        _ => None,
-    };
-    answer.ok_or_else(|| {
-        let text = "dui serves no such route of Consul with this method: docs/services.md lists its routes, and /openapi.json dui's own";
-        Failure(StatusCode::NOT_FOUND, text.into())
-    })
 }

@@ -14,7 +14,7 @@ use crate::exchange::refusal::Refusal;
 const WAIT: Duration = Duration::from_secs(300);
 
 /// An error, as plain text.
-pub(super) struct Failure(pub(super) StatusCode, pub(super) String);
+pub(crate) struct Failure(pub(super) StatusCode, pub(super) String);
 
 impl Failure {
     pub(super) fn bad(text: impl Into<String>) -> Self {

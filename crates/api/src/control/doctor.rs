@@ -19,6 +19,7 @@ use crate::exchange::ask::{ask, ask_within};
 use crate::exchange::extract::Query;
 use crate::exchange::openapi::Always;
 use crate::exchange::refusal::Refusal;
+use crate::services;
 
 /// The timeout for a diagnostic run. It includes the time that the run may have to wait
 /// for an earlier run to finish.
@@ -59,6 +60,7 @@ pub(crate) async fn doctor(
     let (found, open, refused) = tokio::join!(examining, open, refused);
     let mut found = diagnosis(&found?);
     found.findings.extend(refused.into_iter().chain(open));
+    found.notes.extend(services::access::notes(&app));
     found.healthy = found.findings.is_empty();
     let health = ask(app.handle().cluster_health()).await?;
     Ok(Json(with_health(found, health.conditions)))

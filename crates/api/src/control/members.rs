@@ -20,6 +20,7 @@ use crate::exchange::answer::Json;
 use crate::exchange::ask::ask;
 use crate::exchange::extract::{Query, Segment, switch};
 use crate::exchange::openapi::{Always, NotOneMember};
+use crate::exchange::paging::{Page, PageQuery, Paging};
 use crate::exchange::refusal::Refusal;
 
 /// How long a node waits for the managers to allow its client to forget a member.
@@ -50,27 +51,36 @@ pub(crate) struct MembersQuery {
     /// several states by commas.
     #[param(example = "alive,suspect")]
     state: Option<String>,
+    #[param(ignore)]
+    limit: Option<String>,
+    #[param(ignore)]
+    cursor: Option<String>,
 }
 
 /// All members in every state, including this node, sorted by name.
 #[utoipa::path(
-    get, path = "/v1/members", operation_id = "listMembers", tag = "members", params(MembersQuery),
+    get, path = "/v1/members", operation_id = "listMembers", tag = "members", params(MembersQuery, PageQuery),
     responses(
         (status = 200, body = MemberList, description = "The members"),
-        (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`"),
+        (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`, `bad_cursor`"),
         Always,
     )
 )]
 pub(crate) async fn members(
     State(app): State<App>,
     Query(query): Query<MembersQuery>,
-) -> Answer<MemberList> {
+) -> Answer<Page<MemberList>> {
+    let (limit, cursor) = (query.limit, query.cursor);
+    let paging = Paging::new(PageQuery { limit, cursor })?;
     let wanted = query.state.as_deref().map(states).transpose()?;
     let mut members = ask(app.handle().members()).await?;
     if let Some(wanted) = wanted {
         members.retain(|member| wanted.contains(&convert::state(member.state)));
     }
-    Ok(Json(list(&app, &members).await?))
+    let cursor = paging.cut(&mut members, |it| {
+        vec![it.name.to_string(), it.id.to_string()]
+    });
+    Ok(Page::json(list(&app, &members).await?, cursor))
 }
 
 /// One member.

@@ -7,6 +7,7 @@ use dui_client::{KeyRange, Rights};
 use dui_kv::{AuthError, KeySet, Span};
 use dui_node::service::Error;
 
+use crate::access::auth::Principal;
 use crate::app::App;
 use crate::consistent::unread;
 use crate::exchange::answer::Json;
@@ -20,7 +21,10 @@ use crate::exchange::refusal::Refusal;
     get, path = "/v1/rights", operation_id = "getRights", tag = "meta",
     responses((status = 200, body = Rights, description = "The rights of the client"), Always, AgreedReads)
 )]
-pub(crate) async fn rights(State(app): State<App>) -> Result<Json<Rights>, Refusal> {
+pub(crate) async fn rights(
+    State(app): State<App>,
+    client: Principal,
+) -> Result<Json<Rights>, Refusal> {
     let (name, rights) = match app.service().rights().await {
         Ok(granted) => (granted.name, granted.rights),
         Err(Error::Denied(AuthError::NoUser | AuthError::Forbidden)) => Default::default(),
@@ -30,6 +34,11 @@ pub(crate) async fn rights(State(app): State<App>) -> Result<Json<Rights>, Refus
     shown.name = name.as_deref().map(str::to_owned);
     shown.role = rights.level().as_str().into();
     (shown.read, shown.write) = (ranges(rights.readable()), ranges(rights.writable()));
+    // Each node judges services by itself.
+    shown.services = client.services().into();
+    if !shown.services.is_empty() {
+        shown.role = client.role().as_str().into();
+    }
     Ok(Json(shown))
 }
 

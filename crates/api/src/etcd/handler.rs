@@ -16,8 +16,8 @@ use tokio::time::timeout;
 use super::answer::{Answer, Client, Slots};
 use super::call::{Call, Protocol};
 use super::received::Received;
-use crate::access::auth::Principal;
-use crate::access::permission::Needs;
+use crate::access::auth::{Principal, Role};
+use crate::access::permission::check_role;
 use crate::access::sender::{client, identity, peer};
 use crate::app::App;
 use crate::exchange::body;
@@ -47,7 +47,7 @@ pub(crate) async fn handle(
         ..
     } = call;
     let command = match needs(access) {
-        Some(needs) => needs.check(app, &request)?,
+        Some(role) => check_role(app, role, (role == Role::Admin).then_some("etcd"), &request)?,
         None => None,
     };
     let client = (length != Length::Short).then(|| Client {
@@ -112,10 +112,10 @@ pub(crate) async fn handle(
 
 /// Whether the client's role is too low for the method, but the request may change nothing.
 fn may_narrow(call: &Call, request: &Request) -> Result<bool, Refusal> {
-    let Some(needs) = needs(call.access) else {
+    let Some(role) = needs(call.access) else {
         return Ok(false);
     };
-    let is_allowed = client(request.extensions())?.role() >= needs.role();
+    let is_allowed = client(request.extensions())?.role() >= role;
     // If a method is a write even with an empty body, it is a write with every body.
     Ok(!is_allowed && Etcd::only_reads(request.uri().path(), &Bytes::new()))
 }
@@ -140,12 +140,12 @@ async fn narrow(call: &mut Call, request: Request) -> Result<Request, Refusal> {
     Ok(Request::from_parts(head, body.into()))
 }
 
-fn needs(access: Access) -> Option<Needs> {
+fn needs(access: Access) -> Option<Role> {
     match access {
         Access::Anyone => None,
-        Access::Read => Some(Needs::Read),
-        Access::Write => Some(Needs::Write),
-        Access::Admin => Some(Needs::Admin("etcd")),
+        Access::Read => Some(Role::Read),
+        Access::Write => Some(Role::Write),
+        Access::Admin => Some(Role::Admin),
     }
 }
 

@@ -7,13 +7,10 @@ use axum::body::{Body, Bytes};
 use axum::http::HeaderValue;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
-use dui_client::Code;
 use dui_etcd::Claimed;
 use dui_node::Buffer;
 use futures_util::stream::{self, StreamExt};
 use serde::Serialize;
-
-use crate::exchange::refusal::Refusal;
 
 /// The size at which a piece of a long response ends.
 const PIECE_BYTES: usize = 64 << 10;
@@ -24,17 +21,20 @@ pub(crate) struct Json<T>(pub(crate) T);
 
 impl<T: Serialize> IntoResponse for Json<T> {
     fn into_response(self) -> Response {
-        let mut buffer = Buffer::default();
-        match serde_json::to_writer(&mut buffer, &self.0) {
-            Ok(()) => {
-                let body = Body::from(Bytes::from_owner(buffer));
-                let json = HeaderValue::from_static("application/json");
-                ([(CONTENT_TYPE, json)], body).into_response()
-            }
-            // This arm is never reached, because all of our types can be serialized to JSON.
-            Err(error) => Refusal::new(Code::Internal, error.to_string()).into_response(),
-        }
+        json_response(encoded(&self.0))
     }
+}
+
+pub(crate) fn encoded(it: &impl Serialize) -> Buffer {
+    let mut json = Buffer::default();
+    // This cannot fail, because all keys of our maps are strings.
+    _ = serde_json::to_writer(&mut json, it);
+    json
+}
+
+pub(crate) fn json_response(json: Buffer) -> Response {
+    let kind = HeaderValue::from_static("application/json");
+    ([(CONTENT_TYPE, kind)], Body::from(Bytes::from_owner(json))).into_response()
 }
 
 /// A JSON response whose parts are taken while the client reads. The caller must have reserved the

@@ -50,9 +50,12 @@ pub(crate) const STREAM_WINDOW: u32 = 256 << 10;
 /// do not, because a stream may stall for days, and reads would wait behind it.
 const MESSAGE_BYTES_MAX: usize = 4 << 20;
 
+/// A list of up to this size, such as that of the members, need not wait behind large answers.
+const MODERATE_BYTES: usize = 256 << 10;
+
 /// The longest wait for a response that is built whole. A few of them fill the memory. A stalled one
 /// is ended only after this time, so a crowd of stalled clients does not fill it in several rounds.
-const ANSWER_TURN_MAX: Duration = Duration::from_secs(25);
+pub(crate) const ANSWER_TURN_MAX: Duration = Duration::from_secs(25);
 
 /// The default size limit for a request body. A route can set its own limit.
 pub(crate) const BODY_BYTES_MAX: usize = 2 << 20;
@@ -216,6 +219,19 @@ impl InFlight {
         Ok(())
     }
 
+    /// Reserves memory for a response with this total size, unless it would have to wait its turn.
+    /// The error has the bytes that it lacks.
+    pub(crate) fn try_answer(&self, total: usize) -> Result<(), usize> {
+        let more = total.saturating_sub(self.0.answer.load(Ordering::Relaxed));
+        if total > FREE_BYTES && more > 0 {
+            let fits = self.large_answer().try_turn(more)
+                || total <= MODERATE_BYTES && self.take(more).is_ok();
+            fits.then_some(()).ok_or(more)?;
+            self.0.answer.store(total, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
     /// Reserves memory for a response with this total size, or refuses it at once.
     pub(crate) fn answer_now(&self, total: usize) -> Result<(), Refusal> {
         let counted = self.0.answer.load(Ordering::Relaxed).max(self.0.free);
@@ -260,7 +276,7 @@ impl InFlight {
     }
 }
 
-fn overloaded(full: impl Display) -> Refusal {
+pub(crate) fn overloaded(full: impl Display) -> Refusal {
     let detail = format!(
         "{full}: try again in a moment, read and write less at once, or raise --request-memory"
     );

@@ -3,6 +3,7 @@
 pub(crate) mod answer;
 pub(crate) mod ask;
 pub(crate) mod body;
+pub(crate) mod building;
 pub(crate) mod etag;
 pub(crate) mod extract;
 pub(crate) mod few;
@@ -12,5 +13,6 @@ pub(crate) mod key_pager;
 pub(crate) mod listing;
 pub(crate) mod octets;
 pub(crate) mod openapi;
+pub(crate) mod paging;
 pub(crate) mod refusal;
 pub(crate) mod target;

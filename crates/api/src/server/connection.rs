@@ -8,6 +8,7 @@ use dui_node::Admitted;
 use tokio::sync::watch;
 
 use crate::server::socket::Stage;
+use crate::server::tls::name::Names;
 
 /// Information about a connection. The server stores a copy in the extensions of each request.
 #[derive(Clone)]
@@ -18,9 +19,9 @@ pub(crate) struct Connection {
     pub(crate) stage: Arc<Stage>,
     pub(crate) place: Arc<Admitted>,
     pub(crate) encrypted: bool,
-    /// The name in the client's certificate. `None` if the client has presented no
+    /// The names in the client's certificate. `None` if the client has presented no
     /// certificate. Then the client must send a token with each request.
-    pub(crate) certificate: Option<Arc<str>>,
+    pub(crate) certificate: Option<Arc<Names>>,
     /// Whether other requests are open on the same connection.
     pub(crate) is_beside_others: bool,
 }

@@ -1,14 +1,15 @@
 //! Access: the rights to services, and the errors of the catalog as refusals.
 //!
-//! The service `NAME` is guarded like the keys with the prefix `dui/services/NAME/`. So tokens,
-//! users and roles need no second kind of permission.
+//! The service `NAME` is guarded like the keys with the prefix `dui/services/NAME/`. So users
+//! and roles need no second kind of permission. A token can also name services, and then gets none
+//! of these keys.
 
-use dui_client::Code;
+use dui_client::{Code, Finding};
 use dui_kv::{Level, Span};
 use dui_services::Error;
 use dui_services::catalog::Refused;
 
-use crate::access::auth::Principal;
+use crate::access::auth::{Policy, Principal, Token};
 use crate::app::App;
 use crate::exchange::refusal::{Refusal, short};
 
@@ -22,9 +23,16 @@ pub fn service_prefix(name: &str) -> String {
 /// Whether the client may use a service, or without a `name` all of them.
 pub(crate) fn may(client: &Principal, level: Level, name: Option<&str>) -> bool {
     let prefix = name.map_or_else(|| PREFIX.into(), service_prefix);
+    let is_named = |name: &str| {
+        client
+            .services()
+            .iter()
+            .any(|it| it.eq_ignore_ascii_case(name))
+    };
     client
         .rights()
         .allow(level, Span::prefix(prefix.as_bytes()).keys())
+        || level <= client.role().into() && name.is_some_and(is_named)
 }
 
 pub(crate) fn check(
@@ -39,13 +47,17 @@ pub(crate) fn check(
     let what = name.map_or("all services".into(), |name| {
         format!("the service '{}'", short(name))
     });
+    Err(refusal(app, client, level, &what))
+}
+
+fn refusal(app: &App, client: &Principal, level: Level, what: &str) -> Refusal {
     let (who, level) = (client.name().unwrap_or_default(), level.as_str());
     let detail = format!(
         "'{who}' may not {level} {what}: use a token from \"dui token generate --service\""
     );
     let refusal = Refusal::new(Code::RoleTooLow, detail);
     app.failures().note(&refusal, app.client_address());
-    Err(refusal)
+    refusal
 }
 
 /// Refuses a client that may not change the instance with this id, if this node has one.
@@ -54,8 +66,41 @@ pub(crate) fn check_instance(app: &App, client: &Principal, id: &str) -> Result<
         .services()?
         .read_own(|owner, _| owner.get(id).cloned())?;
     own.map_or(Ok(()), |it| {
-        check(app, client, Level::Write, Some(&it.definition.name))
+        check_owned(app, client, &it.definition.name, id)
     })
+}
+
+/// Refuses a client that may not change what has this `id` in `service`. The refusal does not name
+/// the service, because the client may not know it.
+pub(crate) fn check_owned(
+    app: &App,
+    client: &Principal,
+    service: &str,
+    id: &str,
+) -> Result<(), Refusal> {
+    match may(client, Level::Write, Some(service)) {
+        true => Ok(()),
+        false => Err(refusal(
+            app,
+            client,
+            Level::Write,
+            &format!("'{}'", short(id)),
+        )),
+    }
+}
+
+/// For `dui doctor`: the lines that an older `--service` has made. They can fill the store.
+pub(crate) fn notes(app: &App) -> Vec<Finding> {
+    let note = |token: &Token| Finding {
+        code: "service_token_has_keys".into(),
+        subject: token.name().into(),
+        detail: format!("this token may also write entries under {PREFIX}, and take leases"),
+        remedy: format!("in the token file, replace prefix={PREFIX}NAME/ with service=NAME"),
+    };
+    match &*app.policy() {
+        Policy::Tokens(tokens) => tokens.writers_below(PREFIX).map(|it| note(it)).collect(),
+        _ => Vec::new(),
+    }
 }
 
 impl From<Error> for Refusal {

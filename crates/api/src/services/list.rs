@@ -1,18 +1,21 @@
 //! List: the instances of the catalog, for our clients and for Prometheus.
 
 use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use axum::http::header::CONTENT_TYPE;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use dui_client::{Code, Instance, InstanceCheck, InstanceList, Problem, parse_duration};
+use dui_node::Buffer;
 use dui_services::catalog::Listed;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::reader::{Question, Reader, WAIT_MAX, array};
+use crate::exchange::answer::json_response;
 use crate::exchange::extract::{Query, Segment, switch};
 use crate::exchange::openapi::Always;
+use crate::exchange::paging::{PageQuery, Paging};
 use crate::exchange::refusal::Refusal;
 
 const WAIT: Duration = Duration::from_secs(60);
@@ -31,14 +34,18 @@ pub(crate) struct ListQuery {
     index: Option<u64>,
     /// The longest wait for that: 1m by default, and at most 10m.
     wait: Option<String>,
+    #[param(ignore)]
+    limit: Option<String>,
+    #[param(ignore)]
+    cursor: Option<String>,
 }
 
 /// The instances of all services that the client may see.
 #[utoipa::path(
-    get, path = "/v1/services", operation_id = "listServices", tag = "services", params(ListQuery),
+    get, path = "/v1/services", operation_id = "listServices", tag = "services", params(ListQuery, PageQuery),
     responses(
         (status = 200, body = InstanceList, description = "The instances, sorted by service"),
-        (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`"),
+        (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`, `bad_cursor`"),
         Always,
     )
 )]
@@ -52,10 +59,10 @@ pub(crate) async fn all(
 /// The instances of one service.
 #[utoipa::path(
     get, path = "/v1/services/{name}", operation_id = "getService", tag = "services",
-    params(("name" = String, Path, description = "The name of the service, in any case"), ListQuery),
+    params(("name" = String, Path, description = "The name of the service, in any case"), ListQuery, PageQuery),
     responses(
         (status = 200, body = InstanceList, description = "The instances. The list is empty for an unknown name"),
-        (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`"),
+        (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`, `bad_cursor`"),
         Always,
     )
 )]
@@ -77,20 +84,31 @@ async fn list(reader: &Reader, name: Option<&str>, query: ListQuery) -> Result<R
         )
     })?;
     let after = query.index.map(|index| (index, wait));
+    let (limit, cursor) = (query.limit, query.cursor);
+    let (paging, next) = (Paging::new(PageQuery { limit, cursor })?, Mutex::new(None));
+    let key = |it: &Listed| {
+        let service = it.instance.name.to_ascii_lowercase();
+        vec![service, it.node.id.to_string(), it.instance.id.clone()]
+    };
     let select = |catalog: &_| {
         let mut all = reader.instances(catalog, name, |it| {
             query.tag.as_ref().is_none_or(|tag| it.has_tag(tag))
         });
         all.retain(|it| !only_healthy || it.is_healthy());
+        *next.lock().unwrap_or_else(PoisonError::into_inner) = paging.cut(&mut all, key);
         all
     };
     let render = |all: &[Listed]| array(all.iter().map(instance));
     let (instances, index) = reader
         .answer(Question { name, after }, select, render)
         .await?;
-    Ok(json(format!(
-        r#"{{"instances":{instances},"index":{index}}}"#
-    )))
+    let next = next.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let cursor = next.map_or(String::new(), |it| format!(r#","cursor":"{it}""#));
+    let mut json = Buffer::default();
+    json.push(br#"{"instances":"#);
+    json.push(&instances);
+    json.push(format!(r#","index":{index}{cursor}}}"#).as_bytes());
+    Ok(json_response(json))
 }
 
 /// One instance, as Prometheus' HTTP discovery reads it.
@@ -114,7 +132,9 @@ pub(crate) async fn prometheus(reader: Reader) -> Result<Response, Refusal> {
     };
     let select = |catalog: &_| reader.instances(catalog, None, |it| it.port != 0);
     let render = |all: &[Listed]| array(all.iter().map(target));
-    Ok(json(reader.answer(question, select, render).await?.0))
+    Ok(json_response(
+        reader.answer(question, select, render).await?.0,
+    ))
 }
 
 fn target(listed: &Listed) -> PrometheusTarget {
@@ -139,10 +159,6 @@ fn target(listed: &Listed) -> PrometheusTarget {
         }],
         labels: own.into_iter().chain(meta).collect(),
     }
-}
-
-pub(crate) fn json(text: String) -> Response {
-    ([(CONTENT_TYPE, "application/json")], text).into_response()
 }
 
 pub(super) fn instance(listed: &Listed) -> Instance {

@@ -9,6 +9,7 @@ use std::time::Duration;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use dui_kv::Level;
+use dui_node::Buffer;
 use dui_services::catalog::{Catalog, Instance, Listed};
 use serde::Serialize;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -18,6 +19,7 @@ use crate::access::auth::Principal;
 use crate::access::permit::Permit;
 use crate::access::sender::client;
 use crate::app::App;
+use crate::exchange::building::Attempt;
 use crate::exchange::in_flight::InFlight;
 use crate::exchange::refusal::Refusal;
 use crate::server::connection::{Connection, end_of_client, end_of_server};
@@ -37,6 +39,7 @@ pub(crate) struct Reader {
     pub(crate) client: Principal,
     in_flight: Option<InFlight>,
     connection: Option<Connection>,
+    attempt: Attempt,
 }
 
 /// Which part of the catalog a request reads, and whether it waits.
@@ -57,6 +60,7 @@ impl FromRequestParts<App> for Reader {
             client: client(&parts.extensions)?.clone(),
             in_flight: InFlight::of(&parts.extensions),
             connection: parts.extensions.get().cloned(),
+            attempt: Attempt::from_request_parts(parts, app).await?,
         })
     }
 }
@@ -85,8 +89,8 @@ impl Reader {
         &self,
         Question { name, after }: Question<'_>,
         select: impl Fn(&Catalog) -> Vec<T>,
-        render: impl Fn(&[T]) -> String + Copy + Send + 'static,
-    ) -> Result<(String, u64), Refusal> {
+        render: impl Fn(&[T]) -> Buffer + Copy + Send + 'static,
+    ) -> Result<(Buffer, u64), Refusal> {
         if name.is_some() {
             check(&self.app, &self.client, Level::Read, name)?;
         }
@@ -101,16 +105,14 @@ impl Reader {
             let is_short = items.len() <= ITEMS_INLINE_MAX;
             let rendered = move || {
                 let text = render(&items);
-                (index_of(&text), text)
+                (index_of(&str::from_utf8(&text).unwrap_or_default()), text)
             };
             let (index, text) = match is_short {
                 true => rendered(),
                 false => self.app.handle().budget().pass(rendered).await,
             };
-            let Some((_, end)) = after.filter(|(known, _)| *known == index) else {
-                if let Some(in_flight) = &self.in_flight {
-                    in_flight.answer_more(text.len()).await?;
-                }
+            let unchanged = after.filter(|(known, _)| *known == index);
+            let Some((_, end)) = unchanged.filter(|_| self.attempt.may_wait()) else {
                 return Ok((text, index));
             };
             drop(text);
@@ -160,9 +162,9 @@ pub(crate) fn index_of(it: &impl Hash) -> u64 {
 }
 
 /// A JSON array. Only one of its items is in memory as a tree at a time.
-pub(crate) fn array(items: impl IntoIterator<Item = impl Serialize>) -> String {
-    let mut json = Vec::new();
+pub(crate) fn array(items: impl IntoIterator<Item = impl Serialize>) -> Buffer {
+    let mut json = Buffer::default();
     // This cannot fail, because all keys of our maps are strings.
     _ = serde::Serializer::collect_seq(&mut serde_json::Serializer::new(&mut json), items);
-    String::from_utf8(json).unwrap_or_default()
+    json
 }

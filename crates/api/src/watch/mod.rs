@@ -191,7 +191,8 @@ pub(crate) async fn watch(
         _slot: slot,
     };
     let messages = stream::unfold(feed, async |mut feed| {
-        let message = feed.next().await?;
+        // The right may have ended while the feed was waiting.
+        let message = feed.next().await.filter(|_| !feed.permit.is_revoked())?;
         Some((Ok(message), feed))
     });
     Ok(Sse::new(messages).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)))

@@ -39,6 +39,14 @@ impl Authority {
         self.signed(params(name, hosts))
     }
 
+    /// Creates a certificate with two common names.
+    pub(crate) fn sign_twice_named(&self, first: &str, last: &str) -> Identity {
+        let mut params = params(first, &[]);
+        let common_name = DnType::CustomDnType(vec![2, 5, 4, 3]);
+        params.distinguished_name.push(common_name, last);
+        self.signed(params)
+    }
+
     /// Creates a certificate that expired a minute ago.
     pub(crate) fn sign_expired(&self, name: &str, hosts: &[&str]) -> Identity {
         let mut params = params(name, hosts);

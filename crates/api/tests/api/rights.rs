@@ -11,7 +11,7 @@ use dui_client::{
 };
 use dui_kv::{
     AuthChange, AuthError, Change, Grant, LeaseGrantRequest, Level, Membership, Permission,
-    PermissionType, ROOT, RequestId, User,
+    PermissionType, PutRequest, ROOT, RequestId, User,
 };
 use dui_node::core::Role as Part;
 use dui_node::service::{self, Service};
@@ -23,7 +23,7 @@ use crate::nodes::{DEADLINE, TestNode, answer, eventually};
 const FORBIDDEN: service::Error = service::Error::Denied(AuthError::Forbidden);
 
 /// The tokens `admin`, and `shop` for the prefix `shop/`. Each name is also the secret.
-fn tokens() -> Tokens {
+pub(crate) fn tokens() -> Tokens {
     let admin = Token::new(Role::Admin, "admin", "admin").unwrap();
     let shop = Token::new(Role::Write, "shop", "shop").unwrap();
     let shop = shop.with_prefixes(vec!["shop/".into()]).unwrap();
@@ -31,7 +31,7 @@ fn tokens() -> Tokens {
 }
 
 /// A leader and a worker, both without a token file.
-async fn pair() -> [TestNode; 2] {
+pub(crate) async fn pair() -> [TestNode; 2] {
     let leader = TestNode::start("ann", &[]).await;
     let seed = [leader.node.peer_address()];
     let worker = TestNode::start_with("bo", &seed, |it| it.role = Part::Worker).await;
@@ -43,7 +43,7 @@ async fn pair() -> [TestNode; 2] {
     [leader, worker]
 }
 
-fn with(node: &TestNode, token: &str) -> Client {
+pub(crate) fn with(node: &TestNode, token: &str) -> Client {
     node.client.clone().with_token(token).unwrap()
 }
 
@@ -75,7 +75,7 @@ async fn refusals(node: &TestNode, reason: &str) -> u64 {
     count.unwrap().1.parse().unwrap()
 }
 
-fn grant(prefix: &str) -> Grant {
+pub(crate) fn grant(prefix: &str) -> Grant {
     let (key, end) = (format!("{prefix}/").into(), format!("{prefix}0").into());
     Grant {
         role: "shop".into(),
@@ -84,7 +84,7 @@ fn grant(prefix: &str) -> Grant {
 }
 
 /// Enables users. Returns the token of Cy, who has the prefixes `shop/` and `cart/`.
-async fn users(leader: &Service, login_at: &Service) -> String {
+pub(crate) async fn users(leader: &Service, login_at: &Service) -> String {
     let hash = leader.hash_password("secret".into()).await.unwrap();
     let member = |user: &str, role: &str| Membership {
         user: user.into(),
@@ -394,4 +394,103 @@ async fn a_backup_has_the_users_but_cannot_make_their_tokens() {
     let auth = backup.state.kv().auth();
     assert!(auth.is_enabled() && auth.user("cy").is_ok());
     assert!(auth.login("cy").is_none() && auth.logged_in(&token).is_none());
+}
+
+#[tokio::test]
+async fn a_token_with_the_name_of_a_user_is_not_that_user() {
+    let [ann, _] = pair().await;
+    let leader = ann.node.handle().service();
+    let login = users(&leader, &leader).await;
+    let namesake = Token::new(Role::Write, "cy", "namesake").unwrap();
+    let namesake = namesake.with_prefixes(vec!["own/".into()]).unwrap();
+    ann.app
+        .require_tokens(Tokens::parse(&namesake.to_string()).ok());
+    let once = || {
+        let grant = Change::Grant(LeaseGrantRequest { id: 0, ttl: 60 });
+        grant.once(RequestId {
+            series: 7,
+            number: 1,
+        })
+    };
+    let mut leases = Vec::new();
+    for (token, outcome) in [
+        (&*login, "done"),
+        ("namesake", "etcdserver: permission denied"),
+    ] {
+        let roles = with(&ann, token)
+            .gateway::<Value>("auth/user/get", &json!({"name": "cy"}))
+            .await;
+        assert_eq!(code(roles), outcome);
+        let service = leader.clone().with_token(token);
+        service.change(once()).await.unwrap();
+        leases.push(leader.leases().await.unwrap().leases.len());
+    }
+    assert_eq!(
+        leases,
+        [1, 2],
+        "neither gets the stored answer of the other"
+    );
+}
+
+#[tokio::test]
+async fn a_user_who_reads_all_keys_cannot_take_a_lease_without_keys() {
+    let [ann, bo] = pair().await;
+    let leader = ann.node.handle().service();
+    let cy = bo
+        .node
+        .handle()
+        .service()
+        .with_token(&users(&leader, &leader).await);
+    let all = Permission::new(PermissionType::Read, vec![0], vec![0]);
+    let reads_all = Grant {
+        permission: Some(all),
+        ..grant("")
+    };
+    leader
+        .administer(AuthChange::GrantPermission(reads_all))
+        .await
+        .unwrap();
+    let minute = Duration::from_secs(60);
+    let (foreign, own) = (
+        leader.grant(minute).await.unwrap().id,
+        cy.grant(minute).await.unwrap().id,
+    );
+    let put_on = |lease| {
+        let key = b"shop/a".into();
+        cy.change(Change::Put(PutRequest {
+            key,
+            lease,
+            ..PutRequest::default()
+        }))
+    };
+    assert_eq!(cy.revoke(foreign).await, Err(FORBIDDEN));
+    assert_eq!(put_on(foreign).await.map(drop), Err(FORBIDDEN));
+    cy.revoke(own).await.unwrap();
+    put_on(cy.grant(minute).await.unwrap().id).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_voter_refuses_a_deleted_user_at_once() {
+    let [ann, _] = pair().await;
+    let leader = ann.node.handle().service();
+    let cy = with(&ann, &users(&leader, &leader).await);
+    ann.app.require_tokens(Some(tokens()));
+    let filter = WatchFilter {
+        events: EventFilter::Named("shop/news".into()),
+        ..WatchFilter::default()
+    };
+    let mut watch = cy.watch(&filter, None).await.unwrap();
+    let options = WriteOptions::default();
+    cy.put("shop/a", "1", &options).await.unwrap();
+    leader
+        .administer(AuthChange::DeleteUser("cy".into()))
+        .await
+        .unwrap();
+    assert_eq!(code(cy.put("shop/a", "2", &options).await), "wrong_token");
+    with(&ann, "admin")
+        .publish("shop/news", Vec::new())
+        .await
+        .unwrap();
+    let next = timeout(DEADLINE, watch.next()).await.unwrap();
+    assert!(!matches!(next, Some(Ok(_))), "{next:?}");
 }

@@ -10,6 +10,7 @@ use tokio::net::TcpListener;
 
 use crate::certificates::{Authority, Identity, self_signed};
 use crate::nodes::{TestNode, answer, eventually};
+use crate::rights;
 
 const HERE: [&str; 2] = ["127.0.0.1", "localhost"];
 
@@ -162,6 +163,28 @@ async fn a_certificate_that_is_not_valid_yet_is_refused_on_both_sides() {
     let early = early.with_certificate(certificate.as_bytes(), key.as_bytes());
     let refused = early.unwrap().this().await.unwrap_err();
     assert!(why(refused).contains("client's certificate"));
+}
+
+#[tokio::test]
+async fn the_user_of_a_certificate_is_its_last_common_name_and_never_a_dns_name() {
+    let [ann, _] = rights::pair().await;
+    let leader = ann.node.handle().service();
+    rights::users(&leader, &leader).await;
+    let ours = Authority::new("ours");
+    ann.app.use_tls(tls(&ours.sign("ann", &HERE), Some(&ours)));
+    ann.app.require_tokens(Tokens::parse("read:ops:cert").ok());
+    let port = port_of(&ann.app).await;
+    for (shown, name) in [
+        (ours.sign_twice_named("root", "cy"), Some("cy")),
+        (ours.sign_twice_named("Users", "cy"), Some("cy")),
+        (ours.sign_twice_named("ops", "root"), Some("ops")),
+        (ours.sign("", &["root"]), None),
+    ] {
+        let client = client("localhost", port, &ours);
+        let client = client.with_certificate(shown.certificate.as_bytes(), shown.key.as_bytes());
+        let rights = client.unwrap().rights().await.ok();
+        assert_eq!(rights.and_then(|it| it.name).as_deref(), name);
+    }
 }
 
 #[tokio::test]

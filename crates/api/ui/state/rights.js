@@ -39,6 +39,13 @@ export const mayWriteAll = prefix => may("write", prefix, true);
 /** @param {string} prefix */
 export const mayReadAll = prefix => may("read", prefix, true);
 
+/** @param {string} name */
+export function mayChangeService(name) {
+  const known = rights();
+  const isNamed = known !== undefined && known.role === "write" && (known.services || []).includes(name);
+  return isNamed || mayWriteAll(`dui/services/${name}/`);
+}
+
 export function mayWriteAny() {
   const known = rights();
   return known !== undefined && known.write.length > 0;

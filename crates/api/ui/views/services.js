@@ -11,7 +11,7 @@ import {
 } from "../lib/parts.js";
 import {here, link} from "../lib/route.js";
 import {dashboards, isThisNode} from "../state/cluster.js";
-import {mayWriteAll} from "../state/rights.js";
+import {mayChangeService} from "../state/rights.js";
 
 const STATES = ["critical", "warning", "maintenance", "passing"];
 
@@ -156,7 +156,7 @@ function details(it) {
       !it.checks.length && note("Without a check, the instance is healthy while its node is up."),
       it.checks.map(({id, kind, status, reason}) => h("div.issue", {key: id},
         h("h3", {}, badge(status), id, h("small", {}, kind)), reason && h("p", {}, reason)))),
-    mayWriteAll(`dui/services/${it.name.toLowerCase()}/`) && card("Maintenance", null, maintenance(it)),
+    mayChangeService(it.name.toLowerCase()) && card("Maintenance", null, maintenance(it)),
   ];
 }
 

@@ -22,6 +22,9 @@ pub(crate) async fn rights(args: RightsArgs) -> Result<(), Failure> {
             text.push(Text::line(format!("{what}  {keys}")));
         }
     }
+    for service in &rights.services {
+        text.push(Text::line(format!("{:5}  service {service}", rights.role)));
+    }
     Ok(Screen::stdout().print(&text)?)
 }
 

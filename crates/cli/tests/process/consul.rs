@@ -160,8 +160,15 @@ fn a_token_for_one_service_neither_sees_nor_changes_another() {
         (web, "GET /v1/health/service/web2", ""),
         (reader, "PUT /v1/agent/service/deregister/web-1", ""),
         (all, &forge, ""),
+        (web, "PUT /v1/consistent/dui/services/web/a", ""),
+        (web, "PUT /v1/shared/dui/services/web/a", ""),
+        (web, "POST /v1/events/dui%2Fservices%2Fweb%2Fa", ""),
+        (web, "POST /v1/leases?ttl=1h", ""),
     ] {
-        assert_eq!(ask(token, request, body).0, 403, "{request}");
+        let (status, text) = ask(token, request, body);
+        assert_eq!(status, 403, "{request}");
+        let has_named = request.contains("web2") || body.contains("web2");
+        assert_eq!(text.contains("web2"), has_named, "{request}: {text}");
     }
     for path in [
         "services",

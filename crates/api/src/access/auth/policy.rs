@@ -75,6 +75,14 @@ impl Principal {
         }
     }
 
+    /// The services that the client reaches with its role, apart from its rights to keys.
+    pub(crate) fn services(&self) -> &[String] {
+        match self {
+            Self::Token(token) => token.services(),
+            Self::Anyone | Self::User(_) => &[],
+        }
+    }
+
     /// The name of the client's token, certificate or user.
     pub(crate) fn name(&self) -> Option<&str> {
         match self {

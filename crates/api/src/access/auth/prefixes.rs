@@ -1,72 +1,100 @@
-//! Prefixes: the keys to which a line of the token file is limited.
+//! Prefixes: the keys and the services to which a line of the token file is limited.
 //!
-//! They follow the hash, each as ` prefix=TEXT`. Spaces, `#`, `%` and `:` are percent-encoded.
+//! They follow the hash, each as ` prefix=TEXT` or ` service=NAME`. Spaces, `#`, `%` and `:` are percent-encoded.
 
 use std::fmt;
 
-use dui_kv::{KeySet, Span};
+use dui_kv::{KeySet, Level, Rights, Span};
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, percent_encode};
 
 const PREFIXES_MAX: usize = 64;
 const PREFIX_BYTES_MAX: usize = 256;
-const WORD: &str = "prefix=";
+const PREFIX: &str = "prefix=";
+const SERVICE: &str = "service=";
 const ENCODED: &AsciiSet = &CONTROLS.add(b' ').add(b'#').add(b'%').add(b':');
 
-/// The prefixes of a line. Without any, the line is for all keys.
+/// The limits of a line. Without any, the line is for all keys and all services.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Prefixes(Vec<Vec<u8>>);
+pub(super) struct Prefixes {
+    pub(super) keys: Vec<Vec<u8>>,
+    /// In lower case.
+    pub(super) services: Vec<String>,
+}
 
 /// The prefixes of a token are not valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "a token with the role read or write can have up to {PREFIXES_MAX} prefixes, each of 1 to {PREFIX_BYTES_MAX} bytes; the role admin has all keys"
+    "a token with the role read or write can have up to {PREFIXES_MAX} prefixes and services, each of 1 to {PREFIX_BYTES_MAX} bytes; the role admin has all keys"
 )]
 pub struct BadPrefixes;
 
 impl Prefixes {
-    pub(super) fn new(all: Vec<Vec<u8>>) -> Result<Self, BadPrefixes> {
-        let fits = |prefix: &Vec<u8>| (1..=PREFIX_BYTES_MAX).contains(&prefix.len());
-        let are_valid = all.len() <= PREFIXES_MAX && all.iter().all(fits);
-        are_valid.then_some(Self(all)).ok_or(BadPrefixes)
+    pub(super) fn new(keys: Vec<Vec<u8>>, mut services: Vec<String>) -> Result<Self, BadPrefixes> {
+        services.iter_mut().for_each(|it| it.make_ascii_lowercase());
+        let mut lengths = keys
+            .iter()
+            .map(Vec::len)
+            .chain(services.iter().map(String::len));
+        let are_valid = keys.len() + services.len() <= PREFIXES_MAX
+            && lengths.all(|length| (1..=PREFIX_BYTES_MAX).contains(&length));
+        are_valid
+            .then_some(Self { keys, services })
+            .ok_or(BadPrefixes)
     }
 
-    /// Splits a line into the part before its prefixes, and these.
+    /// Splits a line into the part before its limits, and these.
     pub(super) fn split_off(line: &str) -> (&str, Result<Self, BadPrefixes>) {
-        let mut starts = line.match_indices(WORD).map(|(at, _)| at);
-        let Some(at) = starts.find(|at| line[..*at].ends_with(char::is_whitespace)) else {
-            return (line, Ok(Self::default()));
-        };
-        let decoded = |word: &str| Some(percent_decode_str(word.strip_prefix(WORD)?).collect());
-        let all: Option<_> = line[at..].split_whitespace().map(decoded).collect();
-        (
-            line[..at].trim_end(),
-            all.ok_or(BadPrefixes).and_then(Self::new),
-        )
-    }
-
-    /// Whether the comment of `line` begins in a prefix. The rest would allow more than was meant.
-    pub(super) fn are_cut(line: &str) -> bool {
-        let before = line.split_once('#').map(|(before, _)| before);
-        let last = before.and_then(|it| it.rsplit(char::is_whitespace).next());
-        last.is_some_and(|word| word.starts_with(WORD))
-    }
-
-    pub(super) fn keys(&self) -> KeySet {
-        match self.0.is_empty() {
-            true => KeySet::ALL,
-            false => self.0.iter().map(|prefix| Span::prefix(prefix)).collect(),
+        let mut starts = line.match_indices(char::is_whitespace);
+        match starts.find(|(at, space)| is_limit(&line[at + space.len()..])) {
+            Some((at, _)) => (line[..at].trim_end(), Self::parse(&line[at..])),
+            None => (line, Ok(Self::default())),
         }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+    fn parse(words: &str) -> Result<Self, BadPrefixes> {
+        let (mut keys, mut services) = (Vec::new(), Vec::new());
+        for word in words.split_whitespace() {
+            let decoded = |start| word.strip_prefix(start).map(percent_decode_str);
+            match (decoded(PREFIX), decoded(SERVICE)) {
+                (Some(key), _) => keys.push(key.collect()),
+                (_, Some(name)) => services.push(name.decode_utf8_lossy().into()),
+                _ => return Err(BadPrefixes),
+            }
+        }
+        Self::new(keys, services)
     }
+
+    /// Whether the comment of `line` begins in a limit. The rest would allow more than was meant.
+    pub(super) fn are_cut(line: &str) -> bool {
+        let before = line.split_once('#').map(|(before, _)| before);
+        let last = before.and_then(|it| it.rsplit(char::is_whitespace).next());
+        last.is_some_and(is_limit)
+    }
+
+    /// The rights to keys. A line without keys does not even get leases, which take space too.
+    pub(super) fn rights(&self, level: Level) -> Rights {
+        let keys: KeySet = self
+            .keys
+            .iter()
+            .map(|prefix| Span::prefix(prefix))
+            .collect();
+        match self.keys.is_empty() {
+            true if self.services.is_empty() => level.into(),
+            true => Rights::new(Level::Read, keys.clone(), keys),
+            false => Rights::new(level, keys.clone(), keys),
+        }
+    }
+}
+
+fn is_limit(text: &str) -> bool {
+    text.starts_with(PREFIX) || text.starts_with(SERVICE)
 }
 
 impl fmt::Display for Prefixes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut all = self.0.iter().map(|it| percent_encode(it, ENCODED));
-        all.try_for_each(|prefix| write!(f, " {WORD}{prefix}"))
+        let keys = self.keys.iter().map(|it| (PREFIX, &it[..]));
+        let mut all = keys.chain(self.services.iter().map(|it| (SERVICE, it.as_bytes())));
+        all.try_for_each(|(start, text)| write!(f, " {start}{}", percent_encode(text, ENCODED)))
     }
 }
 
@@ -103,6 +131,8 @@ mod tests {
             " prefix=a b",
             " prefixes=a",
             " a/",
+            " service=",
+            " service=a#b",
             &many,
         ] {
             assert!(

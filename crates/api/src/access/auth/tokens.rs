@@ -75,7 +75,7 @@ pub struct BadLine {
 pub enum BadToken {
     /// The line does not have the three parts `role:name:hash`, or its prefixes are not valid.
     #[error(
-        "it is not role:name:hash: copy the line that \"dui token generate\" prints first, not the token itself; only prefix=TEXT can follow, up to 64 times, without '#', and not for the role admin"
+        "it is not role:name:hash: copy the line that \"dui token generate\" prints first, not the token itself; only prefix=TEXT and service=NAME can follow, up to 64 times, without '#', and not for the role admin"
     )]
     Parts,
     /// The first part of `role:name:hash` is not a valid role.
@@ -186,6 +186,22 @@ impl Tokens {
         name != EVERY && self.certificates().any(|line| line.name() == name)
     }
 
+    /// The lines that may write keys with a prefix that begins with `start`.
+    pub(crate) fn writers_below<'a>(
+        &'a self,
+        start: &'a str,
+    ) -> impl Iterator<Item = &'a Arc<Token>> {
+        let has_prefix = |it: &Token| {
+            it.prefixes
+                .keys
+                .iter()
+                .any(|key| key.starts_with(start.as_bytes()))
+        };
+        self.0
+            .iter()
+            .filter(move |it| it.role == Role::Write && has_prefix(it))
+    }
+
     /// Whether clients can present a certificate instead of a token.
     pub(super) fn take_certificates(&self) -> bool {
         self.certificates().next().is_some()
@@ -232,21 +248,36 @@ impl Token {
         }
     }
 
-    /// Limits the token to the keys that begin with one of these prefixes. Without any, it is for
-    /// all keys.
+    /// Limits the token to the keys that begin with one of these prefixes. Without any prefix or
+    /// service, it is for all keys.
     ///
     /// # Errors
     /// [`BadPrefixes`].
     pub fn with_prefixes(self, prefixes: Vec<Vec<u8>>) -> Result<Self, BadPrefixes> {
-        self.limited(Prefixes::new(prefixes)?)
+        let services = self.prefixes.services.clone();
+        self.limited(Prefixes::new(prefixes, services)?)
+    }
+
+    /// Limits the token to these services of the catalog. It has no keys beyond its prefixes.
+    ///
+    /// # Errors
+    /// [`BadPrefixes`].
+    pub fn with_services(self, names: Vec<String>) -> Result<Self, BadPrefixes> {
+        let keys = self.prefixes.keys.clone();
+        self.limited(Prefixes::new(keys, names)?)
+    }
+
+    /// The services that the token reaches apart from its keys, in lower case.
+    pub(crate) fn services(&self) -> &[String] {
+        &self.prefixes.services
     }
 
     fn limited(self, prefixes: Prefixes) -> Result<Self, BadPrefixes> {
-        if self.role == Role::Admin && !prefixes.is_empty() {
+        if self.role == Role::Admin && prefixes != Prefixes::default() {
             return Err(BadPrefixes);
         }
         Ok(Self {
-            rights: Rights::new(self.role.into(), prefixes.keys(), prefixes.keys()),
+            rights: prefixes.rights(self.role.into()),
             prefixes,
             ..self
         })

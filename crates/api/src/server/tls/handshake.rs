@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
 use super::config::Tls;
-use super::name::name;
+use super::name::Names;
 use super::stream::Stream;
 
 /// The first byte of every TLS connection: the content type of a handshake record.
@@ -32,9 +32,8 @@ const LINGER: Duration = Duration::from_secs(1);
 pub(crate) struct Begun {
     /// The connection. It is not encrypted if the client does not use TLS.
     pub(crate) stream: Stream,
-    /// The name in the client's certificate. `None` if the client has presented no
-    /// certificate. Empty if the certificate has no name.
-    pub(crate) certificate: Option<Arc<str>>,
+    /// `None` if the client has presented no certificate.
+    pub(crate) certificate: Option<Arc<Names>>,
 }
 
 /// Performs the TLS handshake on a new connection. If the client uses plain HTTP, returns the
@@ -62,7 +61,7 @@ async fn begin(tls: &Tls, stream: TcpStream) -> io::Result<Begun> {
         }
     };
     let certificate = stream.certificates().and_then(<[_]>::first);
-    let certificate = certificate.map(|shown| name(shown).unwrap_or_default().into());
+    let certificate = certificate.map(|shown| Names::of(shown).into());
     Ok(Begun {
         stream,
         certificate,

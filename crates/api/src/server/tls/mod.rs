@@ -8,7 +8,7 @@
 mod clients;
 mod config;
 mod handshake;
-mod name;
+pub(crate) mod name;
 mod pem;
 mod stream;
 
