@@ -6,6 +6,7 @@ import json
 import resource
 
 from tests.harness import crowd, lab, nodes, verdict
+from tests.harness.scales import memory_mib
 
 WORKERS = 600
 TTL_S = 15
@@ -70,7 +71,8 @@ async def judge(show: verdict.Show, manager: nodes.Node, clients: list[Client], 
     told = sum(it.events.count(f'"news/{key}"'.encode()) == 1 and not it.tasks[1].done() for it in clients)
     show.must(kept == len(clients), f"{key}: {kept} of {len(clients)} leases live")
     show.must(told == len(clients), f"{key}: {told} of {len(clients)} watches are open, and have reported a write once")
-    show.say(f"     conditions: {[it['name'] for it in manager.get('/v1/health')['conditions']]}")
+    conditions = [it["name"] for it in manager.get("/v1/health")["conditions"]]
+    show.say(f"     a manager has {memory_mib(manager.process.pid):.0f} MiB, and names the conditions {conditions}")
 
 
 async def play(show: verdict.Show, count: int) -> None:
