@@ -2,7 +2,9 @@
 
 import argparse
 import asyncio
+import contextlib
 import json
+import re
 import resource
 
 from tests.harness import crowd, lab, nodes, verdict
@@ -16,9 +18,11 @@ BATCH = 20
 PORT = 7777
 
 
-async def send(host: str, method: str, path: str) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+async def send(
+    host: str, method: str, path: str, header: str = ""
+) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
     reader, writer = await asyncio.open_connection(host, PORT)
-    writer.write(f"{method} {path} HTTP/1.0\r\nHost: {host}\r\nContent-Length: 0\r\n\r\n".encode())
+    writer.write(f"{method} {path} HTTP/1.0\r\nHost: {host}\r\n{header}Content-Length: 0\r\n\r\n".encode())
     return reader, writer
 
 
@@ -49,18 +53,29 @@ class Client:
     async def begin(self) -> None:
         self.lease = json.loads(await insist(self.host, "POST", f"/v1/leases?ttl={TTL_S}s"))["id"]
         self.tasks.append(asyncio.create_task(self.renew()))
-        reader, writer = await send(self.host, "GET", "/v1/watch?consistent=news/")
-        await reader.readuntil(b"\r\n\r\n")
-        self.tasks.append(asyncio.create_task(self.watch(reader, writer)))
+        self.tasks.append(asyncio.create_task(self.watch()))
+        async with asyncio.timeout(PATIENCE_S):
+            while not self.last_id():
+                await asyncio.sleep(0.1)
+
+    def last_id(self) -> str:
+        return b"".join(re.findall(rb"^id: (.*)$", self.events, re.MULTILINE)[-1:]).decode()
 
     async def renew(self) -> None:
         while (status := (await ask(self.host, "PUT", f"/v1/leases/{self.lease}"))[0]) != 404:
             await asyncio.sleep(TTL_S / 3 if status == 200 else 0.5)
 
-    async def watch(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        while part := await reader.read(4_096):
-            self.events += part
-        writer.close()
+    async def watch(self) -> None:
+        """A stream ends with its leader. The watch goes on from its last event, as in dui's clients."""
+        while True:
+            resumed = self.last_id() and f"Last-Event-ID: {self.last_id()}\r\n"
+            reader, writer = await send(self.host, "GET", "/v1/watch?consistent=news/", resumed)
+            with contextlib.suppress(OSError, asyncio.IncompleteReadError):
+                await reader.readuntil(b"\r\n\r\n")
+                while True:
+                    self.events += await reader.readuntil(b"\n\n")
+            writer.close()
+            await asyncio.sleep(0.5)
 
 
 async def judge(show: verdict.Show, manager: nodes.Node, clients: list[Client], key: str) -> None:
@@ -68,9 +83,9 @@ async def judge(show: verdict.Show, manager: nodes.Node, clients: list[Client], 
     await asyncio.sleep(2 * TTL_S)
     leases = set(json.loads(await insist(manager.bind, "GET", "/v1/leases"))["leases"])
     kept = sum(it.lease in leases for it in clients)
-    told = sum(it.events.count(f'"news/{key}"'.encode()) == 1 and not it.tasks[1].done() for it in clients)
+    told = sum(it.events.count(f'"news/{key}"'.encode()) == 1 for it in clients)
     show.must(kept == len(clients), f"{key}: {kept} of {len(clients)} leases live")
-    show.must(told == len(clients), f"{key}: {told} of {len(clients)} watches are open, and have reported a write once")
+    show.must(told == len(clients), f"{key}: {told} of {len(clients)} watches have reported a write once")
     conditions = [it["name"] for it in manager.get("/v1/health")["conditions"]]
     show.say(f"     a manager has {memory_mib(manager.process.pid):.0f} MiB, and names the conditions {conditions}")
 
