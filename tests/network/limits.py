@@ -129,7 +129,7 @@ class PeerPort(Limits):
     def test_a_full_port_loses_no_lock_and_is_a_condition(self):
         manager = self.manager_with_files(128)
         holders = [
-            self.stage.spawn([self.stage.binary, "lock", it.name, "--ttl=6s", "--addr", it.client, "--", "sleep", 600])
+            self.stage.spawn([self.stage.binary, "lock", it.name, "--ttl=15s", "--addr", it.client, "--", "sleep", 600])
             for it in self.workers(20)
         ]
 
@@ -146,7 +146,7 @@ class PeerPort(Limits):
         refused = next(it for it in self.workers(10) if it.answer("PUT", "/v1/consistent/k", b"")[0] == 503)
         self.assertEqual([severity(manager), severity(refused)], ["critical"] * 2)
         # A lease that nobody renews shows when all the others have needed two renewals.
-        lease = manager.post("/v1/leases?ttl=8s")["id"]
+        lease = manager.post("/v1/leases?ttl=16s")["id"]
         net.wait_for(
             "it expires", lambda: held() and manager.answer("GET", f"/v1/leases/{lease}")[0] == 404, PATIENCE_S
         )

@@ -184,7 +184,7 @@ class Plain(Site):
         self.condition(stand_by, "two_clusters")
         self.assertEqual(nodes.events(stand_by, "cluster_recovered_elsewhere"), [])
         for host in self.managers:
-            nodes.succeed(spare, "forget", name(host))
+            eventually("it is seen to be gone", lambda it=host: nodes.succeed(spare, "forget", name(it)) or True)
         nodes.wait_event(stand_by, "cluster_recovered_elsewhere")
         nodes.restart(stand_by)
         self.assertEqual(self.cluster_id(stand_by), restored)

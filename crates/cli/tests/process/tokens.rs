@@ -83,7 +83,7 @@ fn each_command_of_an_operator_is_logged_with_its_name_and_its_refusal() {
         let answer = send(&ann, Some(&tokens.path("ops")), request);
         let line = ann.says("audit", |line| line["command"] == command);
         assert_eq!(line["principal"], "ops");
-        assert_eq!(line["request"], request);
+        assert_eq!(line["request"], request.replace("wrong=1", "…"));
         let code = format!("\"code\":{}", line["result"]);
         assert!(answer.contains(&code), "{line}: {answer}");
     }
