@@ -65,6 +65,10 @@ class Fleet(faults.Managers):
         self.voters = hosts[:count]
         self.binaries = dict.fromkeys(hosts, stage.binary)
 
+    def managers(self):
+        """The first managers, and those that have replaced a voter."""
+        return [node for node in self.cluster.live if node.slot <= self.count or node.host in self.voters]
+
     def node(self, host):
         """The latest process of this host."""
         return next(node for node in reversed(self.cluster.all) if node.host is host)
