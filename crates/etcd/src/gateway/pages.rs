@@ -54,8 +54,9 @@ pub(super) async fn page(etcd: &Etcd, uri: &Uri) -> (StatusCode, Bytes) {
             (is_well, page)
         }
         None => {
+            // As in a cluster of 3.6 that can still go back: snapshots have the form of 3.5.
             let version = format!(
-                r#"{{"etcdserver":"{VERSION}","etcdcluster":"{VERSION}","storage":"{VERSION}"}}"#
+                r#"{{"etcdserver":"{VERSION}","etcdcluster":"3.5.0","storage":"{VERSION}"}}"#
             );
             (true, version)
         }
