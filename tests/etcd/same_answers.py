@@ -14,7 +14,7 @@ from tests.etcd import messages, random_requests, random_users, twins
 from tests.etcd.random_users import ALL, DENIED, ENDED, NO_LOGIN, READ, READ_WRITE, ROOT, WRITE
 from tests.harness import lab, net, nodes, peers, stores, story
 
-SEED, STEPS, STEPS_WITH_USERS = 1, 1_200, 1_100
+SEED, STEPS, STEPS_WITH_USERS = 4, 1_200, 1_100
 PASSWORD = "secret"
 OWN = {"key": b"ann/", "range_end": b"ann0"}
 COMPACTED = {"code": 11, "message": "etcdserver: mvcc: required revision has been compacted"}
