@@ -117,7 +117,14 @@ class Moving(unittest.TestCase):
         self.stage.spawn([program, "--data-dir", self.stage.dir / f"etcd-{port}", "--listen-client-urls", client,
                           "--advertise-client-urls", client, "--listen-peer-urls", peer])
         place = f"127.0.0.1:{port}"
-        net.wait_for("etcd leads", lambda: stores.leader_of([place]) is not None, PATIENCE_S)
+
+        def is_healthy():
+            # With users, etcd tells its status only to root.
+            try:
+                return nodes.ask(place, "GET", "/health")[0] == 200
+            except OSError:
+                return False
+        net.wait_for("etcd leads", is_healthy, PATIENCE_S)
         return place
 
     def fill(self, place):

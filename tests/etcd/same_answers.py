@@ -14,7 +14,8 @@ from tests.etcd import messages, random_requests, random_users, twins
 from tests.etcd.random_users import ALL, DENIED, ENDED, NO_LOGIN, READ, READ_WRITE, ROOT, WRITE
 from tests.harness import lab, net, nodes, peers, stores, story
 
-SEED, STEPS, STEPS_WITH_USERS = 4, 1_200, 1_100
+SEED, STEPS = 1, 1_200
+SEED_WITH_USERS, STEPS_WITH_USERS = 4, 1_100
 PASSWORD = "secret"
 OWN = {"key": b"ann/", "range_end": b"ann0"}
 COMPACTED = {"code": 11, "message": "etcdserver: mvcc: required revision has been compacted"}
@@ -44,7 +45,7 @@ class Random(unittest.TestCase):
 
     def test_requests_of_several_users(self):
         with twins.Twins(story.binary()) as pair:
-            client = random_users.Client(pair, SEED)
+            client = random_users.Client(pair, SEED_WITH_USERS)
             client.run(STEPS_WITH_USERS)
         self.assertEqual(client.lacking(client.outcomes), [])
 
