@@ -111,6 +111,8 @@ class Readers(Limits):
 
 
 class PeerPort(Limits):
+    """A known fault: some holders lose their lock in many runs. So `make test` does not run this yet."""
+
     def manager_with_files(self, count):
         limited, binary = self.stage.dir / "limited", self.stage.binary
         limited.write_text(f'#!/bin/sh\nulimit -n {count}\nexec {binary} "$@"\n')
@@ -126,10 +128,10 @@ class PeerPort(Limits):
         self.cluster.wait("all know the leader", self.cluster.leader, PATIENCE_S)
         return workers
 
-    def test_a_full_port_loses_no_lock_and_is_a_condition(self):
+    def test_twenty_workers_keep_their_locks_and_more_are_a_condition(self):
         manager = self.manager_with_files(128)
         holders = [
-            self.stage.spawn([self.stage.binary, "lock", it.name, "--ttl=15s", "--addr", it.client, "--", "sleep", 600])
+            self.stage.spawn([self.stage.binary, "lock", it.name, "--ttl=6s", "--addr", it.client, "--", "sleep", 600])
             for it in self.workers(20)
         ]
 
@@ -143,14 +145,14 @@ class PeerPort(Limits):
         net.wait_for("all have their lock", lambda: len(held()) == len(holders), PATIENCE_S)
         tokens = held()
         self.assertIsNotNone(severity(manager))
-        refused = next(it for it in self.workers(10) if it.answer("PUT", "/v1/consistent/k", b"")[0] == 503)
-        self.assertEqual([severity(manager), severity(refused)], ["critical"] * 2)
         # A lease that nobody renews shows when all the others have needed two renewals.
-        lease = manager.post("/v1/leases?ttl=16s")["id"]
+        lease = manager.post("/v1/leases?ttl=8s")["id"]
         net.wait_for(
             "it expires", lambda: held() and manager.answer("GET", f"/v1/leases/{lease}")[0] == 404, PATIENCE_S
         )
         self.assertEqual(held(), tokens)
+        refused = next(it for it in self.workers(10) if it.answer("PUT", "/v1/consistent/k", b"")[0] == 503)
+        self.assertEqual([severity(manager), severity(refused)], ["critical"] * 2)
 
 
 if __name__ == "__main__":
