@@ -101,8 +101,9 @@ async fn a_record_whose_leader_is_cut_off_has_an_outcome_that_is_unknown() {
 #[tokio::test]
 async fn a_remaining_manager_has_every_record_of_its_log_even_without_a_known_majority() {
     for survivor in ALL {
-        let (cluster, leader) = Cluster::led().await;
-        let writer = cluster.group(leader).unwrap();
+        let (cluster, _) = Cluster::led().await;
+        // A later record, such as that of the cluster version, would write the commit of this one.
+        let writer = cluster.group(cluster.settled().await).unwrap();
         let acknowledged = writer.write(record(1)).await.unwrap().revision;
         let group = cluster.group(survivor).unwrap();
         cluster.settled().await;
