@@ -321,7 +321,9 @@ func (k *kept) isLost() bool {
 // the second case it returns true.
 func (c *Client) renew(ctx context.Context, lease Lease, ends time.Time) bool {
 	request := call{method: http.MethodPut, path: "/v1/leases/" + escape(lease.ID)}
-	pause := lease.TTL / renewals
+	// A slow answer has used up a part of the interval already.
+	untilDue := func() time.Duration { return time.Until(ends) - lease.TTL + lease.TTL/renewals }
+	pause := untilDue()
 	for {
 		if left := time.Until(ends); left < pause {
 			pause = left
@@ -338,7 +340,8 @@ func (c *Client) renew(ctx context.Context, lease Lease, ends time.Time) bool {
 		cancel()
 		pause = lease.TTL / renewalTriesMax
 		if err == nil {
-			ends, pause = asked.Add(lease.TTL), lease.TTL/renewals
+			ends = asked.Add(lease.TTL)
+			pause = untilDue()
 		} else if CodeOf(err) == CodeUnknownLease {
 			return true
 		}

@@ -31,6 +31,7 @@ pub(crate) struct Kept {
     pub(crate) id: String,
     /// The lease is guaranteed to be valid until this time, as measured by [`clock::now`].
     ends: watch::Receiver<Duration>,
+    ttl: Duration,
     keeping: JoinHandle<Result<(), Error>>,
 }
 
@@ -45,6 +46,7 @@ impl Kept {
         Ok(Self {
             id,
             ends: receiver,
+            ttl,
             keeping,
         })
     }
@@ -53,6 +55,11 @@ impl Kept {
     /// lease may have expired.
     pub(crate) fn certain_for(&self) -> Duration {
         self.ends.borrow().saturating_sub(clock::now())
+    }
+
+    /// Whether no renewal is overdue, so that a holder can begin its work.
+    pub(crate) fn is_fresh(&self) -> bool {
+        self.certain_for() > self.ttl / 2
     }
 
     /// Waits until the lease might expire within the time `left`: see [`Self::certain_for`].
@@ -104,7 +111,9 @@ async fn keep(
 /// error from that node.
 async fn over(client: &Client, id: &str, ttl: Duration, ends: &watch::Sender<Duration>) -> Error {
     loop {
-        sleep(ttl / RENEWALS).await;
+        // A slow answer has used up a part of the interval already.
+        let due = *ends.borrow() - ttl + ttl / RENEWALS;
+        clock::sleep_until(due).await;
         match renewed(client, id, ttl).await {
             Ok(end) => ends.send_replace(end),
             Err(why) => return why,

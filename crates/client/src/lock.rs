@@ -385,9 +385,9 @@ impl Client {
             let is_certain = !kept.certain_for().is_zero();
             let is_late = options.wait.is_some_and(|wait| wait <= began.elapsed());
             match answer {
-                Ok(held) if is_certain => return Ok(held),
-                // The lock was granted, but this process was paused before it read the response. It
-                // is possible that the lease expired during the pause, so send the request again.
+                Ok(held) if kept.is_fresh() => return Ok(held),
+                // The lock was granted, but an answer was slow, or this process was paused. The
+                // lease may have expired, or be about to, so send the request again.
                 Ok(_) => {}
                 Err(error) if error.is(Code::LockHeld) && !is_late => continue,
                 Err(error) if is_late || !is_certain || !error.may_pass() => return Err(error),

@@ -86,3 +86,31 @@ async fn a_client_that_waits_for_some_time_does_not_give_up_at_the_first_error()
     let lock = client.await.lock("a", &options).await.unwrap();
     assert_eq!(lock.token(), 7);
 }
+
+#[tokio::test]
+async fn a_lease_whose_grant_was_slow_is_renewed_before_its_lock_is_returned() {
+    const LEASE: &str = r#"{"id":"1","ttl_ms":3000}"#;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let client = Client::new(&listener.local_addr().unwrap().to_string()).unwrap();
+    let (renewal, is_renewed) = watch::channel(false);
+    tokio::spawn(async move {
+        loop {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let request = request(&mut stream).await;
+            if request.starts_with("POST /v1/leases") {
+                // The slow link.
+                tokio::time::sleep(Duration::from_millis(1_600)).await;
+            } else if request.starts_with("PUT") {
+                renewal.send_replace(true);
+            }
+            let body = if request.contains("/v1/leases") {
+                LEASE
+            } else {
+                HELD
+            };
+            answer(stream, "200 OK", body).await;
+        }
+    });
+    let _lock = client.lock("a", &LockOptions::default()).await.unwrap();
+    assert!(*is_renewed.borrow());
+}

@@ -60,8 +60,12 @@ class Kept:
         self._is_over = True
         self._stop()
 
+    def _until_due(self) -> float:
+        """A slow answer has used up a part of the interval already."""
+        return self._ends - self._ttl + self._ttl / RENEWALS - now()
+
     async def _keep(self) -> None:
-        pause = self._ttl / RENEWALS
+        pause = self._until_due()
         while self.is_certain:
             await self._api._http.sleep(max(min(pause, self._ends - now()), 0))
             if not self.is_certain:
@@ -71,7 +75,8 @@ class Kept:
             pause = self._ttl / TRIES_MAX
             try:
                 await self._api._ask(Lease, call)
-                self._ends, pause = asked + self._ttl, self._ttl / RENEWALS
+                self._ends = asked + self._ttl
+                pause = self._until_due()
             except Error as error:
                 if isinstance(error, Problem) and error.code == "unknown_lease":
                     self._is_over = True

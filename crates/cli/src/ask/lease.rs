@@ -37,6 +37,7 @@ async fn keep_alive(args: KeepAliveArgs) -> Result<(), Failure> {
     let client = client_of_any(&args.ask).await?;
     let mut ends = Instant::now();
     loop {
+        let asked = Instant::now();
         let lease = renewed(&client, &args.id, ends).await?;
         print(&lease, args.json)?;
         if args.once {
@@ -44,7 +45,7 @@ async fn keep_alive(args: KeepAliveArgs) -> Result<(), Failure> {
         }
         let ttl = Duration::from_millis(lease.ttl_ms);
         ends = Instant::now() + ttl;
-        sleep(ttl / 3).await;
+        sleep((ttl / 3).saturating_sub(asked.elapsed())).await;
     }
 }
 
