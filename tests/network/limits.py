@@ -111,8 +111,6 @@ class Readers(Limits):
 
 
 class PeerPort(Limits):
-    """A known fault: some holders lose their lock in many runs. So `make test` does not run this yet."""
-
     def manager_with_files(self, count):
         limited, binary = self.stage.dir / "limited", self.stage.binary
         limited.write_text(f'#!/bin/sh\nulimit -n {count}\nexec {binary} "$@"\n')
@@ -145,14 +143,16 @@ class PeerPort(Limits):
         net.wait_for("all have their lock", lambda: len(held()) == len(holders), PATIENCE_S)
         tokens = held()
         self.assertIsNotNone(severity(manager))
-        # A lease that nobody renews shows when all the others have needed two renewals.
-        lease = manager.post("/v1/leases?ttl=8s")["id"]
-        net.wait_for(
-            "it expires", lambda: held() and manager.answer("GET", f"/v1/leases/{lease}")[0] == 404, PATIENCE_S
-        )
-        self.assertEqual(held(), tokens)
+        self.outlast_a_lease(manager, held)
         refused = next(it for it in self.workers(10) if it.answer("PUT", "/v1/consistent/k", b"")[0] == 503)
         self.assertEqual([severity(manager), severity(refused)], ["critical"] * 2)
+        self.outlast_a_lease(manager, held)
+        self.assertEqual(held(), tokens)
+
+    def outlast_a_lease(self, manager, held):
+        """A lease that nobody renews shows when all the others have needed two renewals."""
+        path = f"/v1/leases/{manager.post('/v1/leases?ttl=8s')['id']}"
+        net.wait_for("it expires", lambda: held() and manager.answer("GET", path)[0] == 404, PATIENCE_S)
 
 
 if __name__ == "__main__":

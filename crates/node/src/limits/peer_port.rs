@@ -3,11 +3,11 @@
 //! A stream is *busy* if closing it would do harm, and only the others make room for new ones. Most
 //! busy streams are the links of workers, so those are refused first:
 //!
-//! | busy streams | refused |
-//! |---|---|
-//! | over a quarter | a node's second link. It does with one |
-//! | over 4/5, or all but 256 | a worker's link, unless the worker has leases |
-//! | over 9/10, or all but 128 | that one too, unless it can replace a link without leases |
+//! | if more than | of the port are | then this is refused |
+//! |---|---|---|
+//! | a quarter | busy | a node's second link. It does with one |
+//! | 4/5, or all but 256 | links | a worker's link, unless the worker has leases |
+//! | 9/10, or all but 128 | busy | any worker's link, unless it replaces one without leases |
 //!
 //! The rest is for Raft and gossip.
 
@@ -58,7 +58,17 @@ pub(crate) struct PeerPort {
     unproven: AtomicUsize,
     refused_at: Mutex<Option<Instant>>,
     /// The links that give way to renewals, the latest one last.
-    yielding: Mutex<Vec<Weak<Notify>>>,
+    yielding: Mutex<Vec<Weak<KeptLink>>>,
+    /// Each link has a clone.
+    links: Arc<()>,
+}
+
+/// The place of a link.
+#[derive(Debug)]
+pub(crate) struct KeptLink {
+    /// Tells the link to give way.
+    pub(crate) replaced: Notify,
+    _counted: Arc<()>,
 }
 
 /// Counts a stream until it has proven the cluster key.
@@ -80,6 +90,7 @@ impl PeerPort {
             unproven: AtomicUsize::new(0),
             refused_at: Mutex::default(),
             yielding: Mutex::default(),
+            links: Arc::default(),
         }
     }
 
@@ -112,31 +123,37 @@ impl PeerPort {
         Unproven(&self.unproven)
     }
 
-    /// `None` if a busy stream may not stay as a link. Otherwise it stays until it is notified.
-    pub(crate) fn keep_link(&self, purpose: Purpose, is_of_manager: bool) -> Option<Arc<Notify>> {
-        let reserve = (self.total / 5).min(RESERVE_MAX);
-        let (busy_max, yields) = match purpose {
-            Purpose::Second => (self.total / 4, true),
-            _ if is_of_manager => (self.total, false),
-            Purpose::Requests => (self.total - reserve, true),
-            Purpose::Renewals | Purpose::Untold => (self.total - reserve / 2, false),
-        };
+    /// `None` if a busy stream may not stay as a link.
+    pub(crate) fn keep_link(&self, purpose: Purpose, is_of_manager: bool) -> Option<Arc<KeptLink>> {
         let mut yielding = lock(&self.yielding);
-        if self.admission.busy() > busy_max {
+        let reserve = (self.total / 5).min(RESERVE_MAX);
+        // Both numbers include the new link.
+        let (busy, links) = (self.admission.busy(), Arc::strong_count(&self.links));
+        let is_crowded = busy > self.total - reserve / 2;
+        let (is_full, yields) = match purpose {
+            Purpose::Second => (busy > self.total / 4, true),
+            _ if is_of_manager => (false, false),
+            Purpose::Requests => (is_crowded || links > self.total - reserve, true),
+            Purpose::Renewals | Purpose::Untold => (is_crowded, false),
+        };
+        if is_full {
             if purpose != Purpose::Second {
                 self.note_refusal();
             }
             let mut others = std::iter::from_fn(|| yielding.pop_if(|_| !yields));
-            others.find_map(|it| it.upgrade())?.notify_one();
+            others.find_map(|it| it.upgrade())?.replaced.notify_one();
         }
-        let replaced = Arc::default();
+        let kept = Arc::new(KeptLink {
+            replaced: Notify::new(),
+            _counted: self.links.clone(),
+        });
         if yields {
             if yielding.len() == yielding.capacity() {
                 yielding.retain(|it| it.strong_count() > 0);
             }
-            yielding.push(Arc::downgrade(&replaced));
+            yielding.push(Arc::downgrade(&kept));
         }
-        Some(replaced)
+        Some(kept)
     }
 
     fn note_refusal(&self) {
@@ -164,25 +181,27 @@ mod tests {
 
     #[tokio::test]
     async fn each_kind_of_link_leaves_room_for_the_more_important_ones() {
-        let (port, mut links) = (PeerPort::new(100), Vec::<(Admitted, Arc<Notify>)>::new());
+        let (port, mut links) = (PeerPort::new(100), Vec::<(Admitted, Arc<KeptLink>)>::new());
+        let gossip = [(); 5].map(|()| port.admit(Ipv4Addr::LOCALHOST.into()));
+        gossip.iter().flatten().for_each(Admitted::works);
         let mut open = |purpose, is_of_manager| {
             let mut opened = 0;
             while let Some(link) = port.admit(Ipv4Addr::LOCALHOST.into()) {
                 link.works();
-                let Some(replaced) = port.keep_link(purpose, is_of_manager) else {
+                let Some(kept) = port.keep_link(purpose, is_of_manager) else {
                     break;
                 };
-                links.push((link, replaced));
-                links.retain(|(_, replaced)| replaced.notified().now_or_never().is_none());
+                links.push((link, kept));
+                links.retain(|(_, kept)| kept.replaced.notified().now_or_never().is_none());
                 opened += 1;
             }
             (opened, port.fill().has_refused)
         };
-        assert_eq!(open(Purpose::Second, true), (25, false));
-        assert_eq!(open(Purpose::Requests, false), (55, true));
-        assert_eq!(open(Purpose::Renewals, false), (90, true));
+        assert_eq!(open(Purpose::Second, true), (20, false));
+        assert_eq!(open(Purpose::Requests, false), (60, true));
+        assert_eq!(open(Purpose::Renewals, false), (85, true));
         assert_eq!(open(Purpose::Requests, true), (10, true));
-        drop(links);
+        drop((links, gossip));
         assert_eq!(port.fill().busy, 0);
     }
 

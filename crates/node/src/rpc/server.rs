@@ -22,7 +22,7 @@ use crate::limits::budget::{Account, Budget};
 use crate::limits::descriptors::Descriptors;
 use crate::limits::peer_port::{PeerPort, Purpose};
 use crate::query::QUERY_TIME_MAX;
-use crate::streams::{Sealing, StreamEvent, Tunnel, carry, say};
+use crate::streams::{Sealing, StreamEvent, Tunnel, carry, say, turn_away};
 
 /// The longest time that an answer waits for room in the node's memory budget. The value equals the
 /// longest query timeout, so an answer is never dropped while the querying node is still waiting.
@@ -114,14 +114,23 @@ impl RpcServer {
         if kind != Kind::Rpc {
             admitted.waits();
         }
-        let serving = async {
+        let judging = async {
             if hello.wants_proof {
                 let proof = prover.prove(&sealing, Side::Callee);
-                if say(&socket, &mut sealing, proof).await.is_err() {
-                    return;
-                }
+                say(&socket, &mut sealing, proof).await.ok()?;
             }
-            let is_manager = shown.is_manager() || self.seems_manager(from).await;
+            Some(shown.is_manager() || self.seems_manager(from).await)
+        };
+        let judged = tokio::select! {
+            biased;
+            () = admitted.evicted() => None,
+            is_manager = judging => is_manager,
+        };
+        let Some(is_manager) = judged else {
+            return turn_away(socket);
+        };
+        admitted.works();
+        let serving = async {
             let queue = match kind {
                 Kind::Rpc => {
                     let idle = (!is_manager).then_some(admitted);
@@ -133,11 +142,10 @@ impl RpcServer {
                 Kind::Tunnel => &self.tunnels,
             };
             let mut tunnel = Tunnel::new(from, shown.is_manager(), socket, sealing);
-            admitted.works();
-            if let Some(replaced) = self.port.keep_link(hello.purpose(), is_manager) {
+            if let Some(kept) = self.port.keep_link(hello.purpose(), is_manager) {
                 return tokio::select! {
                     () = queue.carry(tunnel) => {}
-                    () = replaced.notified() => {}
+                    () = kept.replaced.notified() => {}
                 };
             }
             admitted.waits();

@@ -129,6 +129,7 @@ impl Streams {
         let admitted = allowed.then(|| self.rpc_server.port().admit(from.ip()));
         let Some(admitted) = admitted.flatten() else {
             tracing::debug!(target: "dui", event = "stream_not_admitted", %from);
+            turn_away(socket);
             return None;
         };
         let stream = StreamId(self.next_accepted);
@@ -139,14 +140,19 @@ impl Streams {
         let task = tokio::spawn(async move {
             let (mut socket, unproven) = (socket, rpc_server.port().unproven());
             let proven = tokio::select! {
-                proven = prove(&security, &mut socket, from) => proven,
+                biased;
                 () = admitted.evicted() => Err(Unproven::Ended(EndOfStream::Broken)),
+                proven = prove(&security, &mut socket, from) => proven,
             };
             drop(unproven);
             let (sealing, first) = match proven {
                 Ok(proven) => proven,
                 Err(why) => {
-                    drop((socket, admitted));
+                    match why {
+                        Unproven::Ended(EndOfStream::Broken) => turn_away(socket),
+                        _ => drop(socket),
+                    }
+                    drop(admitted);
                     return match why {
                         Unproven::Unsecured(why) => {
                             connection::report_unsecured(stream, why, &events).await;
@@ -235,6 +241,12 @@ impl Drop for Streams {
             open.task.abort();
         }
     }
+}
+
+/// Resets a stream for which the port has no room or no time. An orderly close would tell the caller
+/// of a link that this node is too old for links.
+pub(crate) fn turn_away(socket: TcpStream) {
+    let _ = socket.set_zero_linger();
 }
 
 /// Why the other side of an accepted stream could not prove that it is a peer.

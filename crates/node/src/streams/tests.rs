@@ -152,12 +152,14 @@ async fn a_node_that_dies_ends_its_streams() {
 #[tokio::test(start_paused = true)]
 async fn a_stream_that_says_nothing_is_not_kept() {
     let mut bo = Side::new();
-    let _silent = TcpStream::connect(bo.address).await.unwrap();
+    let mut silent = TcpStream::connect(bo.address).await.unwrap();
     let theirs = bo.accept().await;
     assert_eq!(
         bo.next().await,
         StreamEvent::Ended(theirs, EndOfStream::Broken)
     );
+    let end = silent.read_u8().await.unwrap_err();
+    assert_eq!(end.kind(), io::ErrorKind::ConnectionReset);
 }
 
 #[tokio::test]

@@ -5,6 +5,7 @@
 //! link, all requests share the first one.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
@@ -227,9 +228,11 @@ async fn connect(rpc: Option<RpcClient>, to: NodeId, purpose: Purpose) -> Result
     match greeting {
         Ok(LINK_REFUSED) => Ok(Greeted::Refused),
         Ok(_) => Ok(Greeted::Accepted(tunnel.into())),
-        // No older release has the managers' key.
-        Err(error) if tunnel.peer_is_manager() => Err(format!("the leader {to} hangs up: {error}")),
-        Err(_) => Ok(Greeted::Closed),
+        // An older release closes in order, and has no managers' key. A crowded port resets.
+        Err(error) if error.kind() == ErrorKind::UnexpectedEof && !tunnel.peer_is_manager() => {
+            Ok(Greeted::Closed)
+        }
+        Err(error) => Err(format!("the leader {to} hangs up: {error}")),
     }
 }
 
