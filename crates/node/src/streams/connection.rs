@@ -56,6 +56,12 @@ pub(crate) async fn connect(source: HostIp, to: SocketAddr) -> Result<TcpStream,
     }
 }
 
+/// Resets a stream for which the port has no room or no time. An orderly close would tell the caller
+/// of a link that this node is too old for links.
+pub(crate) fn turn_away(socket: TcpStream) {
+    let _ = socket.set_zero_linger();
+}
+
 /// Reports a failed handshake to the node's main task. The report includes the reason, if the
 /// reason is known.
 pub(super) async fn report_unsecured(

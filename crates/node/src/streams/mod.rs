@@ -30,7 +30,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::host::host_ip::{HostIp, without_zone};
 use crate::rpc::{RpcServer, is_hello};
 use connection::NoFrame;
-pub(crate) use connection::{carry, connect, hear, say};
+pub(crate) use connection::{carry, connect, hear, say, turn_away};
 pub(crate) use event::StreamEvent;
 use frame::FRAME_BYTES_MAX;
 use rate::Rates;
@@ -241,12 +241,6 @@ impl Drop for Streams {
             open.task.abort();
         }
     }
-}
-
-/// Resets a stream for which the port has no room or no time. An orderly close would tell the caller
-/// of a link that this node is too old for links.
-pub(crate) fn turn_away(socket: TcpStream) {
-    let _ = socket.set_zero_linger();
 }
 
 /// Why the other side of an accepted stream could not prove that it is a peer.
