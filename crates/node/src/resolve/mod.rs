@@ -12,8 +12,10 @@ use std::fs::OpenOptions;
 use std::io::{self, Read};
 use std::net::IpAddr;
 use std::os::unix::fs::OpenOptionsExt;
+use std::pin::pin;
 use std::time::Duration;
 
+use futures_util::future::{Either, select};
 use hickory_resolver::config::{LookupIpStrategy, ResolveHosts, ResolverConfig};
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::net::{DnsError, NetError};
@@ -21,6 +23,7 @@ use hickory_resolver::proto::op::ResponseCode;
 use hickory_resolver::{Resolver, TokioResolver};
 use nix::fcntl::OFlag;
 use tokio::task::spawn_blocking;
+use tokio::time::timeout;
 
 use crate::options::is_host_name;
 use servers::Servers;
@@ -35,6 +38,7 @@ const FILE_BYTES_MAX: u64 = 32 << 20;
 /// The time limit for one query to one server. Each server is asked twice.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 const ATTEMPTS: usize = 2;
+const IPV6_LATER_MAX: Duration = Duration::from_millis(300);
 
 /// The addresses of a host name. IPv4 addresses come first. The lookup does not use the C library,
 /// so it also works in a static binary.
@@ -42,11 +46,32 @@ const ATTEMPTS: usize = 2;
 /// # Errors
 /// A message that explains why the lookup failed and how to fix the problem.
 pub async fn addresses_of(name: &str) -> Result<Vec<IpAddr>, String> {
-    match tokio::join!(look_up(name, true), look_up(name, false)) {
-        (Ok(v4), Ok(v6)) => Ok([v4, v6].concat()),
-        (Ok(found), Err(_)) | (Err(_), Ok(found)) => Ok(found),
-        (Err(why), Err(_)) => Err(why),
+    let (hosts, servers) = files(name).await?;
+    // As in the C library, a name in /etc/hosts needs no name server, even for the other family.
+    let listed = [true, false]
+        .map(|ipv4| hosts::addresses(&hosts, name, ipv4))
+        .concat();
+    if !listed.is_empty() {
+        return Ok(listed);
     }
+    let servers = Servers::read(servers).map_err(|why| unanswered::nobody(name, true, &why))?;
+    let (v4, v6) = (
+        pin!(served(name, true, &servers)),
+        pin!(served(name, false, &servers)),
+    );
+    let (v4, v6) = match select(v4, v6).await {
+        Either::Left((Ok(v4), v6)) => (v4, soon(v6).await),
+        Either::Right((Ok(v6), v4)) => (v4.await.unwrap_or_default(), v6),
+        Either::Left((Err(why), v6)) => return v6.await.map_err(|_| why),
+        Either::Right((Err(_), v4)) => return v4.await,
+    };
+    Ok([v4, v6].concat())
+}
+
+/// The addresses of IPv6, unless they are late. Some servers never answer for them.
+async fn soon(other: impl Future<Output = Result<Vec<IpAddr>, String>>) -> Vec<IpAddr> {
+    let found = timeout(IPV6_LATER_MAX, other).await;
+    found.into_iter().flatten().flatten().collect()
 }
 
 /// Returns the addresses of `name`: IPv4 addresses if `ipv4` is true, otherwise IPv6
@@ -55,19 +80,28 @@ pub async fn addresses_of(name: &str) -> Result<Vec<IpAddr>, String> {
 /// # Errors
 /// A message that explains why the lookup failed and how to fix the problem.
 pub(crate) async fn look_up(name: &str, ipv4: bool) -> Result<Vec<IpAddr>, String> {
-    if !is_host_name(name) {
-        return Err(unanswered::no_name(name));
-    }
-    // Read the files on another thread, so that a hanging file system cannot block the node.
-    let files = spawn_blocking(|| (read(HOSTS), read(RESOLV_CONF))).await;
-    let (hosts, servers) = files.map_err(|error| format!("'{name}': {error}"))?;
-    let found = hosts::addresses(&hosts.unwrap_or_default(), name, ipv4);
+    let (hosts, servers) = files(name).await?;
+    let found = hosts::addresses(&hosts, name, ipv4);
     if !found.is_empty() {
         return Ok(found);
     }
     let servers = Servers::read(servers).map_err(|why| unanswered::nobody(name, ipv4, &why))?;
+    served(name, ipv4, &servers).await
+}
+
+/// `/etc/hosts` and `/etc/resolv.conf`, for a lookup of this name.
+async fn files(name: &str) -> Result<(Vec<u8>, io::Result<Vec<u8>>), String> {
+    if !is_host_name(name) {
+        return Err(unanswered::no_name(name));
+    }
+    // Read the files on another thread, so that a hanging file system cannot block the node.
+    let files = spawn_blocking(|| (read(HOSTS).unwrap_or_default(), read(RESOLV_CONF))).await;
+    files.map_err(|error| format!("'{name}': {error}"))
+}
+
+async fn served(name: &str, ipv4: bool, servers: &Servers) -> Result<Vec<IpAddr>, String> {
     let unanswered = |error| unanswered::lookup(name, ipv4, &servers.ips(), &error);
-    ask(name, ipv4, &servers).await.map_err(unanswered)
+    ask(name, ipv4, servers).await.map_err(unanswered)
 }
 
 async fn ask(name: &str, ipv4: bool, servers: &Servers) -> Result<Vec<IpAddr>, NetError> {
