@@ -215,7 +215,12 @@ impl Group {
 
     /// Sends SIGTERM, and SIGKILL when the command has ended or `grace` has passed.
     pub(crate) async fn end(&mut self, child: &mut Child, grace: Duration) {
-        self.signal(Signal::SIGTERM);
+        self.end_by(Signal::SIGTERM, child, grace).await;
+    }
+
+    /// The same with another signal first.
+    pub(crate) async fn end_by(&mut self, signal: Signal, child: &mut Child, grace: Duration) {
+        self.signal(signal);
         let _ = timeout(grace, child.wait()).await;
         self.signal(Signal::SIGKILL);
         let _ = child.wait().await;

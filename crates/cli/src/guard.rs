@@ -34,6 +34,7 @@ use tokio::time::sleep;
 use crate::descendants;
 use crate::exec::LOCK;
 use crate::parent;
+use crate::signals::PASSED;
 
 /// The interval at which `dui lock` sends a new deadline to the guard.
 const EVERY: Duration = Duration::from_millis(500);
@@ -85,6 +86,11 @@ impl<'a> Guard<'a> {
             deadlines,
             strangers: strangers.iter().map(|process| process.id).collect(),
         })
+    }
+
+    /// The process that passes signals on to the command.
+    pub(crate) fn id(&self) -> Option<u32> {
+        self.child.id()
     }
 
     /// Sends deadlines until the command and its descendants have ended. Returns the exit code of
@@ -157,7 +163,8 @@ pub(crate) fn stand(pipe: RawFd, command: &[OsString]) -> io::Result<u8> {
     // Open the pipe anew, so that the command does not inherit it.
     let deadlines = File::open(format!("/proc/self/fd/{pipe}"))?;
     close(pipe)?;
-    let awaited = SigSet::from_iter([Signal::SIGCHLD, Signal::SIGTERM, Signal::SIGINT]);
+    let mut awaited = SigSet::from_iter([Signal::SIGCHLD, Signal::SIGTERM, Signal::SIGINT]);
+    awaited.extend(PASSED);
     let signals = SignalFd::with_flags(&awaited, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)?;
     let mut child = parent::child(command)
         .process_group(0)
@@ -206,7 +213,9 @@ fn watch(
             return Ok(false);
         }
         while let Some(signal) = signals.read_signal()? {
-            if signal.ssi_signo != Signal::SIGCHLD as u32 && !terminated {
+            if let Some(passed) = PASSED.iter().find(|it| **it as u32 == signal.ssi_signo) {
+                let _ = kill(group, *passed);
+            } else if signal.ssi_signo != Signal::SIGCHLD as u32 && !terminated {
                 terminated = true;
                 // A suspended process handles SIGTERM only after SIGCONT.
                 for signal in [Signal::SIGTERM, Signal::SIGCONT] {

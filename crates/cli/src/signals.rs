@@ -1,5 +1,5 @@
 //! Signals: converts Unix signals to two kinds of requests: "leave the cluster and exit", and "read
-//! the files again".
+//! the files again". A process that only wraps a user's command passes other signals on to it.
 //!
 //! All threads mask the signals, and one separate thread waits for them. So signals work even if
 //! other threads hang, for example while they read a file. When a second termination signal
@@ -9,14 +9,16 @@
 //! handler. But the kernel keeps masked signals until a thread reads them. So this module also
 //! works for PID 1.
 
+use std::convert::Infallible;
 use std::fmt::Display;
 use std::process;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use nix::sys::signal::{SigSet, Signal};
+use nix::sys::signal::{SigSet, Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
-use tokio::sync::watch;
+use nix::unistd::Pid;
+use tokio::sync::{broadcast, watch};
 
 use crate::failure::Failure;
 use crate::stderr;
@@ -34,12 +36,22 @@ const ECHO: Duration = Duration::from_millis(50);
 /// lines to be written.
 const LAST_LINES: Duration = Duration::from_millis(100);
 
+/// The signals by which programs are told to reload, to open their logs again, and the like.
+pub(crate) const PASSED: [Signal; 5] = [
+    Signal::SIGHUP,
+    Signal::SIGUSR1,
+    Signal::SIGUSR2,
+    Signal::SIGWINCH,
+    Signal::SIGALRM,
+];
+
 /// Lets a task wait for signals. A signal asks the process either to exit, or to read its files
 /// again.
 #[derive(Clone)]
 pub(crate) struct Signals {
-    leave: watch::Receiver<bool>,
+    leave: watch::Receiver<Option<Signal>>,
     reload: watch::Receiver<()>,
+    passed: broadcast::Sender<Signal>,
 }
 
 /// Whether this process starts other processes.
@@ -50,6 +62,10 @@ pub(crate) enum Children {
     Orphans,
     /// This process starts child processes. The code that starts a child also reaps that child.
     Own,
+    /// The same, and the child is a user's command, which gets the signals in [`PASSED`].
+    Command,
+    /// The same, and SIGQUIT asks to leave. Images of nginx and PHP stop their server with it.
+    Server,
 }
 
 impl Signals {
@@ -72,15 +88,27 @@ impl Signals {
         if reaps {
             awaited.add(Signal::SIGCHLD);
         }
+        let passes = matches!(children, Children::Command | Children::Server);
+        if passes {
+            awaited.extend(PASSED);
+        }
+        // A terminal sends it when its window changes, and Apache takes it as the order to stop.
+        if has_terminal() {
+            awaited.remove(Signal::SIGWINCH);
+        }
         awaited.thread_block().map_err(not_handled)?;
-        let (leave, leaving) = watch::channel(false);
+        let (leave, leaving) = watch::channel(None);
+        let passed = broadcast::Sender::new(16);
         let (reload, reloading) = watch::channel(());
         let signals = Self {
             leave: leaving,
             reload: reloading,
+            passed: passed.clone(),
         };
         let waiter = Waiter {
             hang_up_leaves,
+            quit_leaves: children == Children::Server,
+            passed: passes.then_some(passed),
             leave,
             leaving_since: None,
             reload,
@@ -96,8 +124,30 @@ impl Signals {
     pub(crate) async fn leave(&mut self) {
         // An error means that the signal thread has ended. No request can come any more, so wait
         // forever.
-        if self.leave.wait_for(|leave| *leave).await.is_err() {
+        if self.leave.wait_for(Option::is_some).await.is_err() {
             std::future::pending().await
+        }
+    }
+
+    /// The signal with which a command is asked to stop.
+    pub(crate) fn stop_signal(&self) -> Signal {
+        let asked = *self.leave.borrow();
+        asked
+            .filter(|it| *it == Signal::SIGQUIT)
+            .unwrap_or(Signal::SIGTERM)
+    }
+
+    /// Passes signals on to a child from now on. Drop the result when the child has ended.
+    pub(crate) fn pass_on(&self, child: Option<u32>) -> impl Future<Output = Infallible> + use<> {
+        let mut passed = self.passed.subscribe();
+        async move {
+            loop {
+                match (passed.recv().await, child) {
+                    (Ok(signal), Some(id)) => _ = kill(Pid::from_raw(id.cast_signed()), signal),
+                    (Err(broadcast::error::RecvError::Lagged(_)), _) => {}
+                    _ => return std::future::pending().await,
+                }
+            }
         }
     }
 
@@ -119,7 +169,9 @@ fn not_handled(error: impl Display) -> Failure {
 /// The thread that waits for signals.
 struct Waiter {
     hang_up_leaves: bool,
-    leave: watch::Sender<bool>,
+    quit_leaves: bool,
+    passed: Option<broadcast::Sender<Signal>>,
+    leave: watch::Sender<Option<Signal>>,
     leaving_since: Option<Instant>,
     reload: watch::Sender<()>,
 }
@@ -129,8 +181,12 @@ impl Waiter {
         loop {
             match awaited.wait() {
                 Ok(Signal::SIGCHLD) => reap_orphans(),
-                Ok(Signal::SIGQUIT) => end(QUIT),
-                Ok(Signal::SIGHUP) if !self.hang_up_leaves => self.reload.send_replace(()),
+                Ok(Signal::SIGQUIT) if !self.quit_leaves => end(QUIT),
+                Ok(Signal::SIGHUP) if self.hang_up_leaves => self.leave(Signal::SIGHUP),
+                Ok(signal) if PASSED.contains(&signal) => match &self.passed {
+                    Some(passed) => _ = passed.send(signal),
+                    None => self.reload.send_replace(()),
+                },
                 Ok(signal) => self.leave(signal),
                 // The wait for a signal was interrupted, for example by a debugger.
                 Err(_) => {}
@@ -144,7 +200,7 @@ impl Waiter {
         match self.leaving_since {
             None => {
                 self.leaving_since = Some(Instant::now());
-                self.leave.send_replace(true);
+                self.leave.send_replace(Some(signal));
             }
             Some(since) if since.elapsed() < ECHO => {}
             Some(_) => end(128 + signal as i32),

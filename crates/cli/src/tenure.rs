@@ -53,7 +53,21 @@ impl Task<'_> {
     /// Runs the command, and returns its exit code. If a signal killed the command,
     /// returns the code that a shell would return: 128 plus the signal number.
     pub(crate) async fn run(self, lock: &Lock, signals: &mut Signals) -> Result<u8, Failure> {
-        let mut guard = Guard::start(self.command, lock, self.ttl / GUARD).map_err(failed)?;
+        let guard = Guard::start(self.command, lock, self.ttl / GUARD).map_err(failed)?;
+        let passing = signals.pass_on(guard.id());
+        tokio::select! {
+            biased;
+            code = self.watch(guard, lock, signals) => code,
+            never = passing => match never {},
+        }
+    }
+
+    async fn watch(
+        self,
+        mut guard: Guard<'_>,
+        lock: &Lock,
+        signals: &mut Signals,
+    ) -> Result<u8, Failure> {
         let late = async {
             match self.time_max {
                 Some(time) => {

@@ -34,7 +34,7 @@ pub(crate) async fn lock(args: LockArgs) -> Result<u8, Failure> {
         return guard::stand(pipe, &hold.command).map_err(failed);
     }
     check_command(&hold)?;
-    let mut signals = Signals::install(Children::Own)?;
+    let mut signals = signals(&hold)?;
     let client = client_of_any(&hold.ask).await?;
     let options = options(&hold).slots(args.slots).who(value(&hold));
     let lock = client.lock_until(&name, &options, signals.leave()).await?;
@@ -49,7 +49,7 @@ pub(crate) async fn lock(args: LockArgs) -> Result<u8, Failure> {
 pub(crate) async fn elect(args: ElectArgs) -> Result<u8, Failure> {
     let ElectArgs { name, hold } = args;
     check_command(&hold)?;
-    let mut signals = Signals::install(Children::Own)?;
+    let mut signals = signals(&hold)?;
     let client = client_of_any(&hold.ask).await?;
     let (options, value) = (options(&hold), value(&hold));
     let leadership = client.campaign_until(&name, value, &options, signals.leave());
@@ -57,6 +57,13 @@ pub(crate) async fn elect(args: ElectArgs) -> Result<u8, Failure> {
     let done = meanwhile(&leadership, &hold, &mut signals).await;
     let _ = timeout(RELEASE_MAX, leadership.resign()).await;
     done
+}
+
+fn signals(args: &HoldArgs) -> Result<Signals, Failure> {
+    Signals::install(match args.command.is_empty() {
+        true => Children::Own,
+        false => Children::Command,
+    })
 }
 
 /// Refuses a command line that ends with `--`. This happens with `dui lock NAME -- $COMMAND` if the

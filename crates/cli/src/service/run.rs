@@ -14,6 +14,7 @@ use dui_client::{Client, Code, Error, Registration};
 use dui_node::addresses_of;
 use dui_services::catalog::Definition;
 use tokio::net::TcpStream;
+use tokio::process::Child;
 use tokio::time::{sleep, timeout};
 
 use super::list::place;
@@ -45,7 +46,7 @@ pub(super) async fn run(args: &ServiceRunArgs, registration: Registration) -> Re
             "--port must be the port that the command opens, and not 0",
         ));
     }
-    let mut signals = Signals::install(Children::Own)?;
+    let mut signals = Signals::install(Children::Server)?;
     let client = client_of_one(&args.instance.ask)?;
     let host = registration.address.as_deref().unwrap_or("127.0.0.1");
     if accepts(host, registration.port).await {
@@ -59,24 +60,37 @@ pub(super) async fn run(args: &ServiceRunArgs, registration: Registration) -> Re
     if io::stdin().is_terminal() {
         command.stdin(Stdio::null());
     }
-    let mut child = command.process_group(0).spawn().map_err(failed)?;
+    let child = command.process_group(0).spawn().map_err(failed)?;
+    let (passing, id) = (signals.pass_on(child.id()), definition.id());
+    tokio::select! {
+        biased;
+        code = serve(args, &client, (&registration, &id), child, &mut signals) => code,
+        never = passing => match never {},
+    }
+}
+
+async fn serve(
+    args: &ServiceRunArgs,
+    client: &Client,
+    (registration, id): (&Registration, &str),
+    mut child: Child,
+    signals: &mut Signals,
+) -> Result<u8, Failure> {
     let mut group = Group::of(&child);
     let was_listed = Cell::new(false);
     // Each branch drops the others, and with them the instance.
     let refusal = tokio::select! {
         ended = child.wait() => return Ok(End::from(ended.map_err(failed)?).code()),
-        Err(refusal) = keep_listed(&client, &registration, &was_listed) => Some(refusal),
+        Err(refusal) = keep_listed(client, registration, &was_listed) => Some(refusal),
         () = signals.leave() => None,
     };
     if was_listed.get() {
-        say(&format!(
-            "{} is removed; stopping it in {:?}",
-            definition.id(),
-            args.drain
-        ));
+        say(&format!("{id} is removed; stopping it in {:?}", args.drain));
         let _ = timeout(args.drain, child.wait()).await;
     }
-    group.end(&mut child, args.stop_timeout).await;
+    group
+        .end_by(signals.stop_signal(), &mut child, args.stop_timeout)
+        .await;
     let code = End::from(child.wait().await.map_err(failed)?).code();
     refusal.map_or(Ok(code), |refusal| Err(refusal.into()))
 }
