@@ -47,13 +47,16 @@ type Registration struct {
 // InstancePort is the ServiceCheck.TCP that means the instance's own address and port.
 const InstancePort = "instance"
 
-// ServiceCheck says how a node checks an instance. Set exactly one of HTTP, TCP and TTL.
+// ServiceCheck says how a node checks an instance. Set exactly one of HTTP, TCP, GRPC and TTL.
 type ServiceCheck struct {
 	// HTTP is a URL, or a path at the instance. The check passes if the status is 2xx, and
 	// warns if it is 429.
 	HTTP string
 	// TCP is HOST:PORT or InstancePort. The check passes if the port accepts.
 	TCP string
+	// GRPC is HOST:PORT for gRPC's health protocol. /SERVICE can follow, or stand alone.
+	// InstancePort asks the instance about its whole server.
+	GRPC string
 	// TTL is the longest time between two calls of Client.Heartbeat.
 	TTL time.Duration
 
@@ -63,9 +66,18 @@ type ServiceCheck struct {
 	Interval time.Duration
 	// Timeout is the longest time for one run. Default 5 s, at most 1 min.
 	Timeout time.Duration
-	// Method (GET or HEAD) and Headers are for an HTTP check.
+	// Method (GET, HEAD, POST or OPTIONS), Headers and Body are for an HTTP check.
 	Method  string
 	Headers map[string]string
+	Body    string
+	// DisableRedirects makes a redirect fail, even within the same host and port.
+	DisableRedirects bool
+	// TLS secures a check by TCP or GRPC. With TLSVerify, an authority of the node's host must
+	// vouch for the server, under TLSServerName or the host of the target.
+	TLS, TLSVerify bool
+	TLSServerName  string
+	// So many runs in a row must agree before the status changes.
+	FailuresBeforeWarning, FailuresBeforeCritical, SuccessesBeforePassing int
 	// Status is the status before the first result. Default Critical.
 	Status CheckStatus
 	// DeregisterAfter removes the instance after the check was critical for so long.
@@ -78,6 +90,7 @@ func (s ServiceCheck) MarshalJSON() ([]byte, error) {
 	wire := map[string]any{}
 	for name, text := range map[string]string{
 		"http": s.HTTP, "tcp": s.TCP, "id": s.ID, "method": s.Method, "status": string(s.Status),
+		"grpc": s.GRPC, "body": s.Body, "tls_server_name": s.TLSServerName,
 	} {
 		if text != "" {
 			wire[name] = text
@@ -90,8 +103,19 @@ func (s ServiceCheck) MarshalJSON() ([]byte, error) {
 			wire[name] = milliseconds(span)
 		}
 	}
-	if s.TCP == InstancePort {
-		wire["tcp"] = ""
+	for name, value := range map[string]any{
+		"disable_redirects": s.DisableRedirects, "tls": s.TLS, "tls_verify": s.TLSVerify,
+		"failures_before_warning": s.FailuresBeforeWarning, "failures_before_critical": s.FailuresBeforeCritical,
+		"successes_before_passing": s.SuccessesBeforePassing,
+	} {
+		if value != false && value != 0 {
+			wire[name] = value
+		}
+	}
+	for _, name := range []string{"tcp", "grpc"} {
+		if wire[name] == InstancePort {
+			wire[name] = ""
+		}
 	}
 	if len(s.Headers) > 0 {
 		wire["headers"] = s.Headers

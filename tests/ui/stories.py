@@ -152,6 +152,18 @@ class Views(Story):
         press(page, "End maintenance")
         shows(page, "1 passing")
 
+    def test_a_service_that_is_down_is_a_problem_and_its_member_lists_it(self):
+        scene = Scene(self.stage, managers=1)
+        scene.register(scene.first, "web", 80, status="critical")
+        page = self.tab().open(scene.first)
+        shows(page, "service web has no healthy instance", ".verdict")
+        scene.first.post("/v1/instances/web-80/heartbeat")
+        shows(page, "The cluster is healthy", ".verdict")
+        shows(page, "web-80 of web", ".timeline")
+        page = self.tab().open(scene.first, f"members?id={scene.first.id}")
+        page.locator(".details").get_by_role("link", name="web-80").click()
+        shows(page, "1 passing")
+
     def test_markup_in_names_tags_keys_and_values_stays_text(self):
         scene = Scene(self.stage, managers=1, flags=("--tag", f"note={MARKUP}"))
         worker = scene.start("tagged", "worker", 101)

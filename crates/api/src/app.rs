@@ -19,6 +19,7 @@ use crate::access::rates::Rates;
 use crate::access::users::Users;
 use crate::backups::Backups;
 use crate::exchange::refusal::Refusal;
+use crate::indexes::Indexes;
 use crate::queries::Taken;
 use crate::requests::Requests;
 use crate::server::tls::Tls;
@@ -98,6 +99,7 @@ struct Shared {
     /// The API of etcd. It is created when the first request for it arrives.
     etcd: OnceLock<Etcd>,
     services: OnceLock<Services>,
+    indexes: Indexes,
     /// Limits the number of open requests to etcd's JSON gateway. `None` if there is no limit.
     gateway: Option<Arc<Semaphore>>,
 }
@@ -135,6 +137,7 @@ impl App {
             taken: Arc::default(),
             etcd: OnceLock::new(),
             services: OnceLock::new(),
+            indexes: Indexes::default(),
             gateway: settings.max_concurrent_streams.map(|most| {
                 let most = most.get() as usize;
                 Arc::new(Semaphore::new(most.min(Semaphore::MAX_PERMITS)))
@@ -188,6 +191,10 @@ impl App {
     /// effect.
     pub fn use_services(&self, services: Services) {
         let _ = self.0.services.set(services);
+    }
+
+    pub(crate) fn indexes(&self) -> &Indexes {
+        &self.0.indexes
     }
 
     pub(crate) fn services(&self) -> Result<&Services, Refusal> {

@@ -33,6 +33,7 @@ mod consul;
 mod control;
 mod etcd;
 mod exchange;
+mod indexes;
 mod log_limit;
 mod metrics;
 mod queries;
@@ -47,6 +48,8 @@ mod watch;
 
 pub use access::auth::{BadLine, BadPrefixes, BadToken, Role, Token, Tokens, UnknownRole};
 pub use app::{App, Settings, WATCHERS_MAX};
+#[doc(hidden)]
+pub use consul::files::ConsulFiles;
 pub use control::cluster::tell_status;
 pub use control::doctor::diagnosis;
 pub use log_limit::LogLimit;

@@ -19,7 +19,7 @@ use crate::access::auth::Role;
 use crate::access::guard::Routes;
 use crate::app::App;
 use crate::consistent::{elections, lease, locks, txn};
-use crate::consul::{agent, catalog};
+use crate::consul::{agent, catalog, checks};
 use crate::control::recover::BACKUP_BYTES_MAX;
 use crate::control::{
     cluster, doctor, endpoints, events, health, keys, leader, managers, members, recover, rights,
@@ -185,21 +185,29 @@ routes! {
         get "/v1/agent/self" Read agent::this;
         get "/v1/agent/members" Read agent::members;
         get "/v1/agent/services" Read agent::services;
-        get "/v1/agent/checks" Read agent::checks;
+        get "/v1/agent/checks" Read checks::list;
+        get "/v1/agent/service/{*id}" Read agent::service;
+        get "/v1/agent/health/service/id/{*id}" Read agent::health_by_id;
+        get "/v1/agent/health/service/name/{*name}" Read agent::health_by_name;
         put "/v1/agent/service/register" Write agent::register [|_| REGISTRATION_BYTES_MAX];
         put "/v1/agent/service/deregister/{*id}" Write agent::deregister;
         put "/v1/agent/service/maintenance/{*id}" Write agent::maintenance;
         put "/v1/agent/maintenance" Write agent::node_maintenance;
-        put "/v1/agent/check/pass/{*id}" Write agent::pass;
-        put "/v1/agent/check/warn/{*id}" Write agent::warn;
-        put "/v1/agent/check/fail/{*id}" Write agent::fail;
-        put "/v1/agent/check/update/{*id}" Write agent::update [|_| REGISTRATION_BYTES_MAX];
+        put "/v1/agent/check/register" Write checks::register [|_| REGISTRATION_BYTES_MAX];
+        put "/v1/agent/check/deregister/{*id}" Write checks::deregister;
+        put "/v1/agent/check/pass/{*id}" Write checks::pass;
+        put "/v1/agent/check/warn/{*id}" Write checks::warn;
+        put "/v1/agent/check/fail/{*id}" Write checks::fail;
+        put "/v1/agent/check/update/{*id}" Write checks::update [|_| REGISTRATION_BYTES_MAX];
         get "/v1/status/leader" Read agent::leader;
+        get "/v1/status/peers" Read agent::peers;
         get "/v1/catalog/datacenters" Read catalog::datacenters;
         get "/v1/catalog/nodes" Read catalog::nodes;
+        get "/v1/catalog/node/{*member}" Read catalog::node;
         get "/v1/catalog/services" Read catalog::services;
         get "/v1/catalog/service/{*name}" Read catalog::service;
         get "/v1/health/service/{*name}" Read catalog::health;
+        get "/v1/health/node/{*member}" Read catalog::node_health;
         get "/v1/health/checks/{*name}" Read catalog::checks;
         get "/v1/health/state/{*state}" Read catalog::state;
     }

@@ -4,9 +4,12 @@
 //! changes, keeps heartbeats silent, and repairs entries that somebody else has written or that have
 //! expired.
 
+use std::collections::VecDeque;
+
 use dui_core::{Change, Entry, EntryKey, Event, Member, Mono, NodeId, Now};
 
 use crate::catalog::Catalog;
+use crate::news::{self, News, verdict};
 use crate::owner::{Owner, Saved};
 use crate::record::{ENTRY_LIFE, Instance, PREFIX, Status, key_of, place_of};
 
@@ -35,6 +38,8 @@ pub struct Agent {
     renew_at: Mono,
     /// Whether the next writes include the entries that are right.
     renews: bool,
+    /// About the instances of other nodes.
+    news: VecDeque<(NodeId, News)>,
 }
 
 impl Agent {
@@ -46,6 +51,7 @@ impl Agent {
             catalog: Catalog::default(),
             renew_at: Mono::ZERO,
             renews: false,
+            news: VecDeque::new(),
         }
     }
 
@@ -66,6 +72,7 @@ impl Agent {
 
     /// Replaces the catalog: at the start, and after events were missed.
     pub fn load(&mut self, now: Now, members: &[Member], entries: &[Entry]) {
+        self.owner.set_clock(now);
         self.catalog.clear();
         members
             .iter()
@@ -86,6 +93,7 @@ impl Agent {
 
     /// Follows an event of the node.
     pub fn handle_event(&mut self, now: Now, event: &Event) {
+        self.owner.set_clock(now);
         match event {
             Event::MemberAlive(member)
             | Event::MemberSuspect(member)
@@ -121,6 +129,7 @@ impl Agent {
             .into_iter()
             .filter_map(|slot| {
                 let wanted = self.owner.record(slot);
+                wanted.as_ref().inspect(|it| self.owner.tell(slot, it));
                 (renews || wanted.as_ref() != self.catalog.get((self.me, slot))).then(|| {
                     Publication {
                         key: key_of(self.me, slot),
@@ -130,6 +139,15 @@ impl Agent {
                 })
             });
         writes.collect()
+    }
+
+    /// What has happened to instances, each with its node.
+    #[doc(hidden)]
+    pub fn take_news(&mut self) -> Vec<(NodeId, News)> {
+        let own = std::mem::take(&mut self.owner.news).into_iter();
+        own.map(|it| (self.me, it))
+            .chain(std::mem::take(&mut self.news))
+            .collect()
     }
 
     /// When [`Self::tick`] is due.
@@ -153,10 +171,18 @@ impl Agent {
         let Some((node, slot)) = place_of(key) else {
             return;
         };
-        self.catalog
-            .set_instance((node, slot), value.and_then(Instance::from_value));
+        let new = value.and_then(Instance::from_value);
         if node == self.me {
             self.owner.dirty.insert(slot);
+        } else if let Some(old) = self.catalog.get((node, slot)) {
+            let news = match new.as_ref().filter(|new| new.id == old.id) {
+                Some(new) => (verdict(new) != verdict(old)).then(|| News::changed(new)),
+                None => Some(News::removed(old, "")),
+            };
+            if let Some(news) = news {
+                news::push(&mut self.news, (node, news));
+            }
         }
+        self.catalog.set_instance((node, slot), new);
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! When a node goes down, its instances often still run: dui is being upgraded, or the observer is
 //! the one that is cut off. They are dropped at once, because the others can serve. But for a short
-//! *grace*, they are the last resort of a lookup that would otherwise find nothing.
+//! *grace*, they are the last resort of a lookup that would otherwise find nothing. So are the
+//! instances of a suspect node, and before all these the ones that are only held back.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -11,7 +12,7 @@ use std::time::Duration;
 
 use dui_core::{Member, MemberState, Mono, NodeId, Now};
 
-use crate::record::{Instance, Slot, Status};
+use crate::record::{CheckResult, Instance, Slot, Status};
 
 const GRACE: Duration = Duration::from_secs(30);
 
@@ -33,6 +34,8 @@ pub struct Node {
     pub presence: Presence,
     /// Whether it has left or is forgotten. It is then shown only during its grace.
     pub has_left: bool,
+    /// Whether it has missed a probe, and has not answered since.
+    pub is_suspect: bool,
 }
 
 /// Whether a node runs.
@@ -46,16 +49,25 @@ pub enum Presence {
     Down,
 }
 
+/// Why a node may not vouch for an instance, the smallest doubt first.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Doubt {
+    None,
+    Suspect,
+    JustGone,
+    Gone,
+}
+
 /// An instance in the answer to a lookup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Listed {
     /// Its owner.
     pub node: Arc<Node>,
-    /// What the owner has published.
+    /// What the owner has published. If it is the last resort, no check is held back any more.
     pub instance: Arc<Instance>,
-    /// Whether the node vouches for it: the node is up and has the instance's holder, or the lookup
-    /// has no better instance.
+    /// Whether the node vouches for it: the node is up, is not suspect and has the instance's
+    /// holder, or the lookup has no better instance.
     pub node_counts: bool,
 }
 
@@ -101,33 +113,52 @@ impl Listed {
 
     /// What is wrong with it, for people.
     pub fn why(&self) -> Option<String> {
-        let with = |what: &str, reason: &str| match reason {
-            "" => what.to_owned(),
-            reason => format!("{what}: {reason}"),
+        let doubt = match self.doubt() {
+            Doubt::None => return self.instance.why(),
+            Doubt::Suspect => "its node is suspect",
+            _ if self.node.presence == Presence::Up => {
+                "its node has restarted, and waits for its process"
+            }
+            _ if self.node.has_left => "its node has left",
+            _ => "its node has failed",
         };
-        let (node, it) = (&self.node, &self.instance);
-        let doubt = match node.presence {
-            Presence::Up => it
-                .awaits_holder
-                .then_some("its node has restarted, and waits for its process"),
-            _ if node.has_left => Some("its node has left"),
-            _ => Some("its node has failed"),
-        };
-        if let Some(doubt) = doubt {
-            let but = if self.node_counts {
-                ", but no other instance is healthy"
-            } else {
-                ""
-            };
-            return Some(format!("{doubt}{but}"));
+        Some(match self.node_counts {
+            true => format!("{doubt}, but no other instance is healthy"),
+            false => doubt.into(),
+        })
+    }
+
+    fn doubt(&self) -> Doubt {
+        match self.node.presence {
+            Presence::Down => Doubt::Gone,
+            Presence::InGrace => Doubt::JustGone,
+            Presence::Up if self.instance.awaits_holder => Doubt::JustGone,
+            Presence::Up if self.node.is_suspect => Doubt::Suspect,
+            Presence::Up => Doubt::None,
         }
-        let worst = it.checks.iter().min_by_key(|check| check.status());
-        match (&it.node_maintenance, &it.maintenance) {
-            (Some(reason), _) => Some(with("its node is in maintenance", reason)),
-            (_, Some(reason)) => Some(with("maintenance", reason)),
-            _ => worst
-                .filter(|check| check.status() != Status::Passing)
-                .map(|check| with(&format!("{} check", check.kind), &check.reason)),
+    }
+}
+
+/// Lets ever more doubtful instances count, until one is healthy.
+fn vouch(all: &mut [Listed]) {
+    for doubt in [Doubt::None, Doubt::Suspect, Doubt::JustGone] {
+        for it in all.iter_mut().filter(|it| it.doubt() == doubt) {
+            it.node_counts =
+                doubt == Doubt::None || it.instance.unheld_status() != Status::Critical;
+        }
+        let best = all.iter().map(Listed::status).max();
+        if best == Some(Status::Passing) {
+            return;
+        }
+        let is_better =
+            |it: &&mut Listed| it.node_counts && Some(it.instance.unheld_status()) > best;
+        for it in all.iter_mut().filter(is_better) {
+            for check in &mut Arc::make_mut(&mut it.instance).checks {
+                check.status = check.unheld_status().into();
+            }
+        }
+        if all.iter().any(Listed::is_healthy) {
+            return;
         }
     }
 }
@@ -171,7 +202,10 @@ impl Catalog {
 
     /// The names of all services, in lower case and sorted.
     pub fn names(&self) -> impl Iterator<Item = &str> {
-        self.services.keys().map(String::as_str)
+        self.services
+            .keys()
+            .map(String::as_str)
+            .filter(|it| !it.is_empty())
     }
 
     /// The instances of a service that are `wanted`, healthy or not, in the same order on each node.
@@ -179,21 +213,14 @@ impl Catalog {
         let all = self.service(name).into_iter().flat_map(|it| &it.instances);
         let all = all.filter(|(place, it)| wanted(it) && !self.succeeded.contains(place));
         let listed = all.filter_map(|((node, _), instance)| {
-            let node = self.nodes.get(node)?.clone();
             Some(Listed {
-                node_counts: node.presence == Presence::Up && !instance.awaits_holder,
-                node,
+                node: self.nodes.get(node)?.clone(),
                 instance: instance.clone(),
+                node_counts: false,
             })
         });
         let mut listed: Vec<Listed> = listed.collect();
-        if !listed.iter().any(Listed::is_healthy) {
-            for it in &mut listed {
-                let is_resort =
-                    it.node.presence != Presence::Down && it.instance.status() != Status::Critical;
-                it.node_counts |= is_resort;
-            }
-        }
+        vouch(&mut listed);
         listed
     }
 
@@ -222,8 +249,13 @@ impl Catalog {
 
     /// The instances that one node has published.
     pub fn of_node(&self, node: NodeId) -> impl Iterator<Item = (u16, &Instance)> {
-        let all = self.instances.range((node, 0)..=(node, Slot::MAX));
-        all.map(|((_, slot), instance)| (*slot, &**instance))
+        self.records_of(node).filter(|(_, it)| !it.is_of_node())
+    }
+
+    /// The checks of a node itself.
+    pub fn checks_of(&self, node: NodeId) -> impl Iterator<Item = &CheckResult> {
+        let all = self.records_of(node).filter(|(_, it)| it.is_of_node());
+        all.flat_map(|(_, it)| &it.checks)
     }
 
     /// Whether the owner of each instance is a known node. Lookups leave out the others.
@@ -232,12 +264,24 @@ impl Catalog {
         places.all(|(node, _)| self.nodes.contains_key(node))
     }
 
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.service(name).is_some()
+    }
+
     pub(crate) fn get(&self, place: Place) -> Option<&Instance> {
         self.instances.get(&place).map(Arc::as_ref)
     }
 
     fn service(&self, name: &str) -> Option<&Service> {
-        self.services.get(&name.to_ascii_lowercase())
+        // The checks of nodes are filed under the empty name.
+        self.services
+            .get(&name.to_ascii_lowercase())
+            .filter(|_| !name.is_empty())
+    }
+
+    fn records_of(&self, node: NodeId) -> impl Iterator<Item = (Slot, &Instance)> {
+        let all = self.instances.range((node, 0)..=(node, Slot::MAX));
+        all.map(|((_, slot), instance)| (*slot, &**instance))
     }
 
     // --- inputs ---
@@ -294,6 +338,7 @@ impl Catalog {
             address: member.address,
             presence,
             has_left: member.state == MemberState::Left,
+            is_suspect: member.state == MemberState::Suspect,
         });
         self.tick(now.mono);
     }

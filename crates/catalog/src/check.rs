@@ -1,7 +1,7 @@
 //! Check: how a node finds out whether one of its instances works.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
+use std::ops::{Not, RangeInclusive};
 use std::time::Duration;
 
 use http::uri::Authority;
@@ -15,8 +15,11 @@ const DAY: Duration = Duration::from_secs(86_400);
 const INTERVALS: RangeInclusive<Duration> = Duration::from_millis(500)..=DAY;
 const TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_secs(60);
 const LONG_TIMES: RangeInclusive<Duration> = Duration::from_millis(500)..=DAY.saturating_mul(365);
+const METHODS: [&str; 4] = ["GET", "HEAD", "POST", "OPTIONS"];
+/// Each instance of a node repeats the names of the node's checks.
+const NAME_BYTES_MAX: usize = 256;
 
-/// The definition of a check. It has exactly one of `http`, `tcp`, `ttl` and `command`.
+/// The definition of a check. It has exactly one of `http`, `tcp`, `grpc`, `ttl` and `command`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
@@ -24,12 +27,21 @@ pub struct Check {
     /// Default: `service:ID`, or `service:ID:1` and so on if the instance has several checks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
+    /// What people call it. Default: its id.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// More about it, for people. All nodes learn it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub notes: Option<String>,
     /// A URL, or a path at the instance's address and port.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http: Option<String>,
     /// `HOST:PORT`, or an empty text for the instance's address and port.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tcp: Option<String>,
+    /// The same for gRPC's health protocol. `/SERVICE` can follow.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub grpc: Option<String>,
     /// The longest time between two heartbeats.
     #[serde(with = "duration", skip_serializing_if = "Option::is_none")]
     pub ttl: Option<Duration>,
@@ -42,16 +54,40 @@ pub struct Check {
     /// The longest time of one run. Default 5 s, at most a minute.
     #[serde(with = "duration", skip_serializing_if = "Option::is_none")]
     pub timeout: Option<Duration>,
-    /// `GET`, the default, or `HEAD`.
+    /// `GET`, the default, `HEAD`, `POST` or `OPTIONS`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
     /// Headers of the request. They stay on the node.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, String>,
+    /// The body of the request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub body: Option<String>,
+    /// Whether a redirect fails. Otherwise one within the same host and port is followed.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub disable_redirects: bool,
+    /// Whether a check by `tcp` or `grpc` uses TLS.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub tls: bool,
+    /// The name by which TLS asks for the server. Default: the host of the target.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tls_server_name: Option<String>,
+    /// Whether an authority of the node's host must vouch for the server.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub tls_verify: bool,
+    /// So many runs in a row must fail before it warns. Default: failures do not make it warn.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failures_before_warning: Option<u16>,
+    /// So many runs in a row must fail before it is critical. Default 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failures_before_critical: Option<u16>,
+    /// So many runs in a row must succeed before it recovers. Default 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub successes_before_passing: Option<u16>,
     /// The status before the first result. Default: critical.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<Status>,
-    /// The instance is removed when the check has been critical for this time.
+    /// The instance is removed when the check has been critical for this time, and no run has passed.
     #[serde(with = "duration", skip_serializing_if = "Option::is_none")]
     pub deregister_after: Option<Duration>,
 }
@@ -71,6 +107,8 @@ pub enum Probe {
     },
     /// Opens a connection.
     Tcp(Target),
+    /// Asks by gRPC for the health of this service, or without a name for that of the server.
+    Grpc(Target, String),
     /// Waits for heartbeats.
     Ttl(Duration),
     /// Runs a command.
@@ -84,6 +122,16 @@ pub enum Target {
     Instance,
     /// An IP address or a name, and a port.
     Host(String, u16),
+}
+
+impl Probe {
+    /// Where it connects to.
+    pub fn target(&self) -> Option<&Target> {
+        match self {
+            Self::Http { target, .. } | Self::Tcp(target) | Self::Grpc(target, _) => Some(target),
+            Self::Ttl(_) | Self::Command(_) => None,
+        }
+    }
 }
 
 impl Check {
@@ -102,25 +150,28 @@ impl Check {
     /// # Errors
     /// What is wrong with its kind or its target.
     pub fn probe(&self) -> Result<Probe, &'static str> {
-        match (&self.http, &self.tcp, self.ttl, &self.command) {
-            (Some(url), None, None, None) => http(url).ok_or(
-                "http must be a path such as /health, or a URL with http:// or https:// and without a user",
-            ),
-            (None, Some(place), None, None) if place.is_empty() => Ok(Probe::Tcp(Target::Instance)),
-            (None, Some(place), None, None) => {
-                let target = place.parse().ok().and_then(|place| target(&place, None));
-                target.map(Probe::Tcp).ok_or("tcp must be HOST:PORT, or empty")
+        match (&self.http, &self.tcp, &self.grpc, self.ttl, &self.command) {
+            (Some(url), None, None, None, None) => http(url)
+                .ok_or("http must be a path such as /health, or a URL with http:// or https://"),
+            (None, Some(at), None, None, None) => place(at)
+                .map(Probe::Tcp)
+                .ok_or("tcp must be HOST:PORT, or empty"),
+            (None, None, Some(at), None, None) => {
+                let (at, service) = at.split_once('/').unwrap_or((at, ""));
+                let probe = place(at).map(|target| Probe::Grpc(target, service.into()));
+                probe.ok_or("grpc must be HOST:PORT, or empty, and /SERVICE can follow")
             }
-            (None, None, Some(ttl), None) => Ok(Probe::Ttl(ttl)),
-            (None, None, None, Some(command)) => Ok(Probe::Command(command.clone())),
-            _ => Err("it needs exactly one of http, tcp, ttl and command"),
+            (None, None, None, Some(ttl), None) => Ok(Probe::Ttl(ttl)),
+            (None, None, None, None, Some(command)) => Ok(Probe::Command(command.clone())),
+            _ => Err("it needs exactly one of http, tcp, grpc, ttl and command"),
         }
     }
 
     pub(crate) fn kind(&self) -> &'static str {
-        match (&self.http, &self.tcp, self.ttl) {
+        match (&self.http, &self.tcp, &self.grpc, self.ttl) {
             (Some(_), ..) => "http",
-            (_, Some(_), _) => "tcp",
+            (_, Some(_), ..) => "tcp",
+            (.., Some(_), _) => "grpc",
             (.., Some(_)) => "ttl",
             _ => "command",
         }
@@ -140,16 +191,61 @@ impl Check {
                 ));
             }
         }
-        if !matches!(self.method.as_deref(), None | Some("GET" | "HEAD")) {
-            return Err("method must be GET or HEAD, so that a check changes nothing".into());
-        }
+        self.fault()
+            .map_or_else(|| self.probe(), Err)
+            .map_err(Into::into)
+    }
+
+    fn fault(&self) -> Option<&'static str> {
         let is_header = |(name, value): (&String, &String)| {
             HeaderName::try_from(name).is_ok() && HeaderValue::try_from(value).is_ok()
         };
-        if !self.headers.iter().all(is_header) {
-            return Err("a header has a character that HTTP does not allow".into());
-        }
-        Ok(self.probe()?)
+        let frames = |name: &String| {
+            name.eq_ignore_ascii_case("content-length")
+                || name.eq_ignore_ascii_case("transfer-encoding")
+        };
+        let counts = [
+            self.failures_before_warning,
+            self.failures_before_critical,
+            self.successes_before_passing,
+        ];
+        Some(
+            if !self
+                .method
+                .as_deref()
+                .is_none_or(|it| METHODS.contains(&it))
+            {
+                "method must be GET, HEAD, POST or OPTIONS"
+            } else if !self.headers.iter().all(is_header) {
+                "a header has a character that HTTP does not allow"
+            } else if self.body.is_some() && self.headers.keys().any(frames) {
+                "the node tells the length of the body: remove Content-Length and Transfer-Encoding"
+            } else if !self.tls_server_name.as_deref().is_none_or(is_host) {
+                "tls_server_name must be a host name"
+            } else if self.tls && self.tcp.is_none() && self.grpc.is_none() {
+                "tls is for tcp and grpc: a URL says https://"
+            } else if self
+                .name
+                .as_ref()
+                .is_some_and(|it| it.len() > NAME_BYTES_MAX)
+            {
+                "its name has more than 256 bytes"
+            } else if self.ttl.is_some() && counts.iter().any(Option::is_some) {
+                "a check with a ttl has no runs, so it cannot count failures or successes"
+            } else if counts[0] > counts[1] {
+                "failures_before_warning needs a failures_before_critical that is at least as high"
+            } else {
+                return None;
+            },
+        )
+    }
+}
+
+fn place(text: &str) -> Option<Target> {
+    match text {
+        "" => Some(Target::Instance),
+        _ if text.contains('@') => None,
+        _ => target(&text.parse().ok()?, None),
     }
 }
 
@@ -170,7 +266,8 @@ fn http(url: &str) -> Option<Probe> {
 }
 
 fn target(place: &Authority, usual_port: Option<u16>) -> Option<Target> {
-    let port = match place.as_str().strip_prefix(place.host())? {
+    let without_user = place.as_str().rsplit('@').next()?;
+    let port = match without_user.strip_prefix(place.host())? {
         "" => usual_port?,
         port => port.strip_prefix(':')?.parse().ok()?,
     };
@@ -192,6 +289,7 @@ mod tests {
         for (url, target, uses_tls, path) in [
             ("/up?a=1", Target::Instance, false, "/up?a=1"),
             ("http://db?a", host("db", 80), false, "/?a"),
+            ("http://u:p%40@db:81", host("db", 81), false, "/"),
             ("https://[::1]:8443/a#b", host("::1", 8443), true, "/a"),
         ] {
             let path = path.into();
@@ -204,15 +302,7 @@ mod tests {
                 })
             );
         }
-        for bad in [
-            "",
-            "up",
-            "db:80",
-            "ftp://a",
-            "http://u:p@a",
-            "http://a:65536",
-            "/a\r\nb: c",
-        ] {
+        for bad in ["", "up", "db:80", "ftp://a", "http://a:65536", "/a\r\nb: c"] {
             assert_eq!(http(bad), None, "{bad}");
         }
     }

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::check::{Check, Probe, Target};
-use crate::record::{is_host, is_label};
+use crate::check::{Check, Target};
+use crate::record::{OF_NODE, TaggedAddress, is_host, is_name};
 
 const ID_BYTES_MAX: usize = 256;
-const CHECKS_MAX: usize = 8;
+/// For an instance, and for a node.
+pub(crate) const CHECKS_MAX: usize = 16;
 /// Traefik keeps its whole configuration in tags, which takes a few kilobytes.
 const JSON_BYTES_MAX: usize = 16 << 10;
 
@@ -17,7 +18,7 @@ const JSON_BYTES_MAX: usize = 16 << 10;
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Definition {
-    /// The name of the service: a DNS label.
+    /// The name of the service: letters, digits, `-`, `_`, `.` and `:`.
     pub name: String,
     /// The port of the instance, or 0.
     pub port: u16,
@@ -39,9 +40,15 @@ pub struct Definition {
     /// Its share while a check warns. Default 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning_weight: Option<u16>,
-    /// At most 8. Without any, the instance is healthy while its node is up.
+    /// At most 16. Without any, the instance is healthy while its node is up.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<Check>,
+    /// Further addresses, by their purpose. Consul's routes show them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub tagged_addresses: BTreeMap<String, TaggedAddress>,
+    /// A flag that Consul's routes show.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub enable_tag_override: bool,
 }
 
 /// What is wrong with a definition, and what would be right.
@@ -61,8 +68,46 @@ impl Definition {
 
     /// The id of the instance.
     pub fn id(&self) -> String {
-        let usual = || format!("{}-{}", self.name, self.port);
-        self.id.clone().unwrap_or_else(usual)
+        match (&self.id, self.check_of_node()) {
+            (Some(id), _) => id.clone(),
+            (None, Some(check)) => format!("{OF_NODE}{check}"),
+            (None, None) => format!("{}-{}", self.name, self.port),
+        }
+    }
+
+    /// Stands for a check of the whole node, in the node's configuration. The check needs an id.
+    #[doc(hidden)]
+    pub fn of_node(check: Check) -> Self {
+        Self {
+            checks: vec![check],
+            ..Self::default()
+        }
+    }
+
+    /// The id of the check, if this is the result of [`Self::of_node`].
+    pub(crate) fn check_of_node(&self) -> Option<&str> {
+        match &self.checks[..] {
+            [check] if self.name.is_empty() && self.id.is_none() => check.id.as_deref(),
+            _ => None,
+        }
+    }
+
+    /// Adds a check that has an id, or replaces the one with that id.
+    #[doc(hidden)]
+    pub fn add_check(&mut self, check: Check) {
+        self.fix_check_ids();
+        match self.checks.iter_mut().find(|it| it.id == check.id) {
+            Some(earlier) => *earlier = check,
+            None => self.checks.push(check),
+        }
+    }
+
+    /// Makes the ids of the checks independent of their number and their order.
+    pub(crate) fn fix_check_ids(&mut self) {
+        let ids: Vec<String> = self.check_ids().collect();
+        for (check, id) in self.checks.iter_mut().zip(ids) {
+            check.id = Some(id);
+        }
     }
 
     /// The ids of the checks. The defaults are Consul's, because its clients rely on them.
@@ -81,16 +126,37 @@ impl Definition {
     /// # Errors
     /// [`Invalid`].
     pub fn validate(&self) -> Result<(), Invalid> {
+        if !is_name(&self.name) {
+            let name: String = self.name.chars().take(64).collect();
+            return Err(Invalid(format!(
+                "{name:?} is no name of a service: use 1 to 255 letters, digits, '-', '_', '.' and ':', and begin with a letter or a digit"
+            )));
+        }
+        self.validate_rest()
+    }
+
+    /// The same, but it also accepts the result of [`Self::of_node`].
+    #[doc(hidden)]
+    pub fn validate_own(&self) -> Result<(), Invalid> {
+        match self.check_of_node() {
+            Some(_) => self.validate_rest(),
+            None => self.validate(),
+        }
+    }
+
+    fn validate_rest(&self) -> Result<(), Invalid> {
         let bytes = serde_json::to_vec(self).map_or(usize::MAX, |json| json.len());
         let is_id =
             |id: &String| (1..=ID_BYTES_MAX).contains(&id.len()) && !id.contains(char::is_control);
+        // A default id has that of the instance in it, and must stay valid when it is fixed.
+        let usual = format!("service:{}", self.id());
         let ids = self.checks.iter().flat_map(|check| &check.id);
-        let why = if !is_label(&self.name) {
-            let name: String = self.name.chars().take(64).collect();
-            format!(
-                "the name {name:?} is no DNS label: use 1 to 63 letters, digits, '-' and '_', and begin with a letter or a digit"
-            )
-        } else if self.checks.len() > CHECKS_MAX {
+        let is_usual = |id: &&String| {
+            id.strip_prefix(&usual)
+                .is_some_and(|rest| rest.len() < 4 && rest.chars().all(|it| it.is_ascii_graphic()))
+        };
+        let ids = ids.filter(|id| !is_usual(id));
+        let why = if self.checks.len() > CHECKS_MAX {
             format!(
                 "the instance has {} checks, but at most {CHECKS_MAX} are allowed",
                 self.checks.len()
@@ -101,6 +167,12 @@ impl Definition {
             )
         } else if !ids.chain(&self.id).all(is_id) {
             format!("an id must have 1 to {ID_BYTES_MAX} bytes, and no control characters")
+        } else if self
+            .tagged_addresses
+            .values()
+            .any(|it| it.port > u16::MAX.into())
+        {
+            "the port of a tagged address must be at most 65535".into()
         } else if !self.address.as_deref().is_none_or(is_host) {
             "the address must be an IP address or a host name, without a port".into()
         } else {
@@ -114,13 +186,9 @@ impl Definition {
         for (at, check) in self.checks.iter().enumerate() {
             let why = match check.validate() {
                 Err(why) => why,
-                Ok(
-                    Probe::Tcp(Target::Instance)
-                    | Probe::Http {
-                        target: Target::Instance,
-                        ..
-                    },
-                ) if self.port == 0 => "the instance has no port to check".into(),
+                Ok(probe) if probe.target() == Some(&Target::Instance) && self.port == 0 => {
+                    "the instance has no port to check".into()
+                }
                 Ok(_) if ids[..at].contains(&ids[at]) => "an earlier check has the same id".into(),
                 Ok(_) => continue,
             };
@@ -154,6 +222,7 @@ mod tests {
     fn what_people_register_is_accepted() {
         for fields in [
             json!({"name": "Pg_main-2", "id": "pg/a", "address": "db.example."}),
+            json!({"name": "providers:org.shop.Cart:1.0", "port": 1, "checks": [{"grpc": "/a.B"}]}),
             json!({"address": "fd00::1", "tags": ["traefik.rule=Host(`a`)"], "meta": {"ü": ""}}),
             json!({"port": 1, "checks": [{"tcp": ""}, {"tcp": ":80"}, {"ttl": "1m30s"}]}),
         ] {
@@ -165,16 +234,20 @@ mod tests {
     fn a_refusal_names_the_limit() {
         let check = |check: Value| json!({"checks": [check]});
         for (fields, why) in [
-            (json!({"name": "a.b"}), "no DNS label"),
-            (json!({"name": "_a"}), "no DNS label"),
-            (json!({"name": "a".repeat(64)}), "1 to 63"),
+            (json!({"name": "a/b"}), "no name of a service"),
+            (json!({"name": "_a"}), "no name of a service"),
+            (
+                json!({"name": "", "checks": [{"id": "a", "ttl": "1s"}]}),
+                "no name",
+            ),
+            (json!({"name": "a".repeat(256)}), "1 to 255"),
             (json!({"id": "a\n"}), "control"),
             (json!({"address": "10.0.0.1:80"}), "without a port"),
             (json!({"address": "10.0.0.256"}), "IP address"),
             (json!({"tags": ["a".repeat(16_384)]}), "at most 16384"),
             (
-                json!({"checks": vec![json!({"ttl": "1s"}); 9]}),
-                "at most 8",
+                json!({"checks": vec![json!({"ttl": "1s"}); 17]}),
+                "at most 16",
             ),
             (
                 json!({"checks": vec![json!({"ttl": "1s", "id": "a"}); 2]}),
@@ -191,8 +264,23 @@ mod tests {
             ),
             (check(json!({"ttl": "10"})), "a duration"),
             (
-                check(json!({"http": "http://a", "method": "POST"})),
-                "GET or HEAD",
+                check(json!({"http": "http://a", "method": "DELETE"})),
+                "POST or OPTIONS",
+            ),
+            (check(json!({"grpc": "a/b"})), "HOST:PORT"),
+            (check(json!({"tcp": "u@a:1"})), "HOST:PORT"),
+            (check(json!({"http": "http://a", "tls": true})), "https://"),
+            (
+                check(json!({"ttl": "1s", "failures_before_critical": 2})),
+                "no runs",
+            ),
+            (
+                check(json!({"tcp": "a:1", "failures_before_warning": 2})),
+                "at least as high",
+            ),
+            (
+                check(json!({"http": "http://a", "body": "b", "headers": {"content-Length": "0"}})),
+                "length of the body",
             ),
             (
                 check(json!({"http": "http://a", "headers": {"a": "b\r\nc: d"}})),

@@ -2,16 +2,24 @@
 //!
 //! This list is the truth about them. The shared entries only follow it.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod checks;
+mod own;
+mod saved;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use dui_core::Mono;
-use serde::{Deserialize, Serialize};
+use dui_core::{Mono, Now};
 
 use crate::check_state::{CheckState, short};
-use crate::definition::{Definition, Invalid};
-use crate::record::{CheckResult, Instance, Slot, Status};
+use crate::definition::{CHECKS_MAX, Definition, Invalid};
+use crate::news::{self, News, verdict};
+use crate::record::{Instance, Slot, Status};
+use own::Own;
+pub use own::{Origin, Registered, Serial};
+pub use saved::Saved;
+use saved::SavedInstance;
 
 const INSTANCES_MAX: Slot = 1_000;
 /// Checks other than TTLs. Each can keep a socket or a process open.
@@ -20,36 +28,9 @@ const RUNNING_CHECKS_MAX: usize = 1_000;
 const HOLDER_RETURNS: Duration = Duration::from_secs(5);
 /// How long the holders that have returned wait for the others.
 const HOLDERS_GATHER: Duration = Duration::from_secs(1);
+/// With more, the copies of a node's checks could make a record too large to be read.
+const COPIED_NOTES_BYTES_MAX: usize = 256;
 const NO_RESULT: &str = "it has no result yet";
-
-/// Who has registered an instance. That decides who can end it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-#[non_exhaustive]
-pub enum Origin {
-    /// A client. Any client can replace or remove it.
-    Client,
-    /// A client that holds it. It ends when that client lets go.
-    Holder,
-    /// The configuration of the node.
-    Config,
-}
-
-/// Tells one registration from a later one with the same id.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Serial(u64);
-
-/// One instance of this node.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct Registered {
-    /// What was registered.
-    pub definition: Arc<Definition>,
-    /// Who has registered it.
-    pub origin: Origin,
-    /// Which registration this is.
-    pub serial: Serial,
-}
 
 /// Why a change was refused. Nothing has changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -74,29 +55,6 @@ pub enum Refused {
     Full,
 }
 
-/// What a node keeps on disk. The status of the checks is in the shared entries.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Saved {
-    instances: BTreeMap<Slot, SavedInstance>,
-    maintenance: Option<String>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct SavedInstance {
-    definition: Arc<Definition>,
-    origin: Origin,
-    maintenance: Option<String>,
-}
-
-#[derive(Debug)]
-struct Own {
-    registered: Registered,
-    checks: Vec<CheckState>,
-    maintenance: Option<String>,
-    /// Until when the holder may return. `None` if it is there, or if there is none.
-    vacant_until: Option<Mono>,
-}
-
 /// The instances of this node.
 #[derive(Debug, Default)]
 pub struct Owner {
@@ -104,6 +62,8 @@ pub struct Owner {
     slots: BTreeMap<String, Slot>,
     /// The slot of each check, and its position in the instance.
     checks: BTreeMap<String, (Slot, usize)>,
+    /// The slots that stand for checks of the node.
+    of_node: BTreeSet<Slot>,
     running_checks: usize,
     maintenance: Option<String>,
     timers: BTreeSet<(Mono, Slot)>,
@@ -114,6 +74,10 @@ pub struct Owner {
     /// The ids that were registered or removed since [`Self::take_redefined`].
     redefined: BTreeSet<String>,
     edition: u64,
+    pub(crate) news: VecDeque<News>,
+    /// The wall clock at the time zero, and at the latest registration.
+    epoch_ms: u64,
+    latest_ms: u64,
 }
 
 impl Owner {
@@ -136,7 +100,19 @@ impl Owner {
 
     /// All instances, as they are to be published.
     pub fn instances(&self) -> impl Iterator<Item = Instance> {
-        self.own.keys().filter_map(|slot| self.record(*slot))
+        self.instances_where(|_| true)
+    }
+
+    /// The same for those that are `wanted`.
+    #[doc(hidden)]
+    pub fn instances_where(
+        &self,
+        wanted: impl Fn(&Definition) -> bool,
+    ) -> impl Iterator<Item = Instance> {
+        let all = self.own.iter().filter(move |(slot, own)| {
+            !self.of_node.contains(slot) && wanted(&own.registered.definition)
+        });
+        all.filter_map(|(slot, _)| self.record(*slot))
     }
 
     /// The reason, while the whole node is in maintenance.
@@ -163,9 +139,10 @@ impl Owner {
     /// What a restart needs.
     pub fn saved(&self) -> Saved {
         let saved = |own: &Own| SavedInstance {
-            definition: own.registered.definition.clone(),
+            definitions: own.registered.definition.clone().into(),
             origin: own.registered.origin,
             maintenance: own.maintenance.clone(),
+            times: Some(own.times),
         };
         Saved {
             instances: self
@@ -184,13 +161,14 @@ impl Owner {
     pub(crate) fn record(&self, slot: Slot) -> Option<Instance> {
         let own = self.own.get(&slot)?;
         let it = &own.registered.definition;
-        let checks = it.check_ids().zip(&it.checks).zip(&own.checks);
-        let checks = checks.map(|((id, check), state)| CheckResult {
-            id,
-            kind: check.kind().into(),
-            status: state.status.into(),
-            reason: state.reason.clone(),
-        });
+        // With the node's checks in each record, nodes that do not know such checks obey them too.
+        let of_node = self.of_node.iter().filter(|_| it.check_of_node().is_none());
+        let of_node = of_node.flat_map(|slot| self.own[slot].results());
+        let checks = own.results().chain(of_node.map(|mut it| {
+            it.notes
+                .truncate(it.notes.floor_char_boundary(COPIED_NOTES_BYTES_MAX));
+            it
+        }));
         Some(Instance {
             name: it.name.clone(),
             id: it.id(),
@@ -205,6 +183,10 @@ impl Owner {
             node_maintenance: self.maintenance.clone(),
             awaits_holder: own.vacant_until.is_some()
                 || self.is_gathering() && own.registered.origin == Origin::Holder,
+            tagged_addresses: it.tagged_addresses.clone(),
+            created_ms: own.times.0,
+            modified_ms: own.times.1,
+            enable_tag_override: it.enable_tag_override,
         })
     }
 
@@ -215,6 +197,18 @@ impl Owner {
     /// # Errors
     /// [`Refused`].
     pub fn register(
+        &mut self,
+        now: Mono,
+        definition: Definition,
+        origin: Origin,
+    ) -> Result<Serial, Refused> {
+        if origin != Origin::Config {
+            definition.validate()?;
+        }
+        self.admit(now, definition, origin)
+    }
+
+    fn admit(
         &mut self,
         now: Mono,
         definition: Definition,
@@ -233,7 +227,7 @@ impl Owner {
         }
         if origin != Origin::Config {
             if definition.checks.iter().any(|it| it.command.is_some()) {
-                let why = "only the node's settings file can have a check with a command: use http, tcp or ttl";
+                let why = "only the node's settings file can have a check with a command: use http, tcp, grpc or ttl";
                 return Err(Invalid(why.into()).into());
             }
             taken.map_or(Ok(()), |slot| self.check_free(slot))?;
@@ -251,15 +245,14 @@ impl Owner {
     pub fn deregister(&mut self, id: &str) -> Result<Instance, Refused> {
         let slot = *self.slots.get(id).ok_or(Refused::Unknown)?;
         self.check_free(slot)?;
-        let last = self.record(slot);
-        self.remove(slot);
-        last.ok_or(Refused::Unknown)
+        self.end(slot, "a client has deregistered it")
+            .ok_or(Refused::Unknown)
     }
 
     /// Removes an instance whose holder has let go, unless it was registered again.
     pub fn release(&mut self, id: &str, serial: Serial) {
         if self.get(id).is_some_and(|it| it.serial == serial) {
-            self.remove(self.slots[id]);
+            self.end(self.slots[id], "its holder has let go");
         }
     }
 
@@ -271,7 +264,7 @@ impl Owner {
             self.own[slot].registered.origin == Origin::Config && !wanted.contains(id)
         });
         for slot in gone.into_values() {
-            self.remove(slot);
+            self.end(slot, "it has left the node's settings");
         }
         let refusal =
             |it: Definition| Some((it.id(), self.register(now, it, Origin::Config).err()?));
@@ -321,7 +314,9 @@ impl Owner {
     pub fn report(&mut self, now: Mono, check: &str, serial: Serial, status: Status, reason: &str) {
         if self.of_check(check).is_some_and(|it| it.serial == serial) {
             let (slot, at) = self.checks[check];
-            self.edit(slot, |own| own.checks[at].report(now, status, reason));
+            self.edit(slot, |own| {
+                own.checks[at].run(now, &own.registered.definition.checks[at], status, reason);
+            });
         }
     }
 
@@ -342,7 +337,9 @@ impl Owner {
         for (slot, it) in saved.instances {
             let is_held = it.origin == Origin::Holder;
             if is_held && published.is_none()
-                || self.put(now, slot, it.definition, it.origin).is_err()
+                || self
+                    .put(now, slot, it.definitions.whole(), it.origin)
+                    .is_err()
             {
                 continue;
             }
@@ -352,6 +349,7 @@ impl Owner {
             let earlier = published.as_ref().and_then(|published| published(slot));
             self.edit(slot, |own| {
                 own.maintenance = it.maintenance;
+                own.times = it.times.unwrap_or(own.times);
                 own.vacant_until = is_held.then_some(now + HOLDER_RETURNS);
                 let definition = &own.registered.definition;
                 for ((id, check), state) in definition
@@ -361,7 +359,7 @@ impl Owner {
                 {
                     let result = earlier.and_then(|it| it.checks.iter().find(|it| it.id == id));
                     *state = match result {
-                        Some(result) => CheckState::new(now, result.status(), &result.reason),
+                        Some(result) => CheckState::restored(now, result),
                         None => CheckState::new(now, Status::Critical, NO_RESULT),
                     };
                     check.ttl.inspect(|ttl| state.expect_heartbeat(now + *ttl));
@@ -383,9 +381,30 @@ impl Owner {
             self.edit(slot, |own| {
                 own.checks.iter_mut().for_each(|it| it.tick(now))
             });
-            if self.own[&slot].end().is_some_and(|end| end <= now) {
-                self.remove(slot);
+            let own = &self.own[&slot];
+            if own.vacant_until.is_some_and(|end| end <= now) {
+                self.end(slot, "its holder has not returned after the node's restart");
+            } else if own.end().is_some_and(|end| end <= now) {
+                self.end(
+                    slot,
+                    "a check was critical for the time in deregister_after",
+                );
             }
+        }
+    }
+
+    pub(crate) fn set_clock(&mut self, now: Now) {
+        self.epoch_ms = now.wall_ms.saturating_sub(now.mono.as_millis() as u64);
+    }
+
+    /// Makes news of a record that is about to be published, if its status has changed.
+    pub(crate) fn tell(&mut self, slot: Slot, record: &Instance) {
+        let told = self
+            .own
+            .get_mut(&slot)
+            .and_then(|own| own.told.replace(verdict(record)));
+        if told.is_some_and(|told| told != verdict(record)) {
+            news::push(&mut self.news, News::changed(record));
         }
     }
 
@@ -423,13 +442,22 @@ impl Owner {
         definition: Arc<Definition>,
         origin: Origin,
     ) -> Result<Serial, Refused> {
-        definition.validate()?;
+        definition.validate_own()?;
+        let is_of_node = definition.check_of_node().is_some();
+        if is_of_node && self.of_node.len() >= CHECKS_MAX && !self.of_node.contains(&slot) {
+            return Err(
+                Invalid(format!("a node has at most {CHECKS_MAX} checks of its own")).into(),
+            );
+        }
         let ids: Vec<String> = definition.check_ids().collect();
         if let Some(id) = ids
             .iter()
             .find(|id| self.checks.get(*id).is_some_and(|it| it.0 != slot))
         {
-            return Err(Invalid(format!("another instance has a check with the id {id:?}")).into());
+            return Err(Invalid(format!(
+                "another instance or the node has a check with the id {id:?}"
+            ))
+            .into());
         }
         let replaced = self
             .own
@@ -471,6 +499,11 @@ impl Owner {
             .extend(ids.into_iter().enumerate().map(|(at, id)| (id, (slot, at))));
         self.slots.insert(definition.id(), slot);
         self.redefined.insert(definition.id());
+        self.latest_ms = (self.latest_ms + 1).max(self.epoch_ms + now.as_millis() as u64);
+        if is_of_node {
+            self.of_node.insert(slot);
+            self.dirty.extend(self.own.keys());
+        }
         let mut own = Own {
             registered: Registered {
                 definition,
@@ -478,6 +511,11 @@ impl Owner {
                 serial: self.serial,
             },
             checks,
+            times: (
+                earlier.as_ref().map_or(self.latest_ms, |own| own.times.0),
+                self.latest_ms,
+            ),
+            told: earlier.as_ref().and_then(|own| own.told),
             maintenance: earlier.and_then(|own| own.maintenance),
             vacant_until: None,
         };
@@ -488,8 +526,19 @@ impl Owner {
         Ok(self.serial)
     }
 
+    /// Removes an instance for good. Returns its last state.
+    fn end(&mut self, slot: Slot, why: &str) -> Option<Instance> {
+        let last = self.record(slot)?;
+        news::push(&mut self.news, News::removed(&last, why));
+        self.remove(slot);
+        Some(last)
+    }
+
     fn remove(&mut self, slot: Slot) -> Option<Own> {
         let own = self.own.remove(&slot)?;
+        if self.of_node.remove(&slot) {
+            self.dirty.extend(self.own.keys());
+        }
         let definition = &own.registered.definition;
         own.deadline()
             .inspect(|at| _ = self.timers.remove(&(*at, slot)));
@@ -512,41 +561,16 @@ impl Owner {
             .expect("the indexes name only used slots");
         own.deadline()
             .inspect(|at| _ = self.timers.remove(&(*at, slot)));
+        let before = self
+            .of_node
+            .contains(&slot)
+            .then(|| Vec::from_iter(own.results()));
         change(own);
         self.timers.extend(own.deadline().map(|at| (at, slot)));
-        self.dirty.insert(slot);
-    }
-}
-
-impl Own {
-    fn register(&mut self, now: Mono) {
-        self.vacant_until = None;
-        for (state, check) in self
-            .checks
-            .iter_mut()
-            .zip(&self.registered.definition.checks)
-        {
-            state.register(now, check.ttl);
+        if before.is_some_and(|before| !own.results().eq(before)) {
+            self.dirty.extend(self.own.keys());
         }
-    }
-
-    fn state_of(&self, id: &str, kind: &str) -> Option<&CheckState> {
-        let definition = &self.registered.definition;
-        let at = definition.check_ids().position(|own| own == id)?;
-        (definition.checks[at].kind() == kind).then(|| &self.checks[at])
-    }
-
-    /// When the instance is removed, unless something happens before.
-    fn end(&self) -> Option<Mono> {
-        let checks = self.registered.definition.checks.iter().zip(&self.checks);
-        let ends = checks
-            .filter_map(|(check, state)| Some(state.critical_since()? + check.deregister_after?));
-        ends.chain(self.vacant_until).min()
-    }
-
-    fn deadline(&self) -> Option<Mono> {
-        let of_checks = self.checks.iter().filter_map(CheckState::deadline);
-        of_checks.chain(self.end()).min()
+        self.dirty.insert(slot);
     }
 }
 

@@ -15,8 +15,10 @@ use serde::{Deserialize, Serialize};
 pub const PREFIX: &str = "dui/catalog/";
 /// An entry expires unless its owner renews it, so a node that never returns leaves nothing behind.
 pub const ENTRY_LIFE: Duration = Duration::from_secs(24 * 3_600);
-/// Several times the largest record that an owner writes. It bounds what decoding allocates.
+/// More than the largest record that an owner writes. It bounds what decoding allocates.
 const RECORD_BYTES_MAX: usize = 64 << 10;
+/// A check of a node is kept as an instance without a name. Its id begins with this, as no other can.
+pub(crate) const OF_NODE: char = '\n';
 
 /// The number of an instance at its node.
 pub(crate) type Slot = u16;
@@ -80,7 +82,7 @@ pub struct Instance {
     /// Its share while a check warns.
     #[prost(uint32, tag = "8")]
     pub warning_weight: u32,
-    /// The state of each check.
+    /// The state of each check, also of those of its node.
     #[prost(message, repeated, tag = "9")]
     pub checks: Vec<CheckResult>,
     /// The reason, while the instance is in maintenance.
@@ -92,6 +94,31 @@ pub struct Instance {
     /// Whether its node has restarted, and does not know yet if its holder is still there.
     #[prost(bool, tag = "12")]
     pub awaits_holder: bool,
+    /// Further addresses, by their purpose.
+    #[prost(btree_map = "string, message", tag = "13")]
+    pub tagged_addresses: BTreeMap<String, TaggedAddress>,
+    /// When it was first registered, in ms since 1970 by its node's clock. 0 from an older node.
+    #[prost(uint64, tag = "14")]
+    pub created_ms: u64,
+    /// When its definition last changed.
+    #[prost(uint64, tag = "15")]
+    pub modified_ms: u64,
+    /// Consul's flag. It is only shown.
+    #[prost(bool, tag = "16")]
+    pub enable_tag_override: bool,
+}
+
+/// A further address of an instance. It is only shown, so it can be any text.
+#[derive(Clone, PartialEq, Eq, Hash, Message, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct TaggedAddress {
+    /// A host or a URL.
+    #[prost(string, tag = "1")]
+    pub address: String,
+    /// A port, or 0.
+    #[prost(uint32, tag = "2")]
+    pub port: u32,
 }
 
 /// The published state of one check.
@@ -101,7 +128,7 @@ pub struct CheckResult {
     /// Unique on its node.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// `http`, `tcp`, `ttl` or `command`.
+    /// `http`, `tcp`, `grpc`, `ttl` or `command`.
     #[prost(string, tag = "2")]
     pub kind: String,
     /// A [`Status`]. An unknown value counts as critical.
@@ -110,6 +137,24 @@ pub struct CheckResult {
     /// Why it does not pass.
     #[prost(string, tag = "4")]
     pub reason: String,
+    /// What people call it, or empty.
+    #[prost(string, tag = "5")]
+    pub name: String,
+    /// More about it, for people.
+    #[prost(string, tag = "6")]
+    pub notes: String,
+    /// The better [`Status`] that it would have if it had not failed so often.
+    #[prost(enumeration = "Status", optional, tag = "7")]
+    pub held_back: Option<i32>,
+    /// Whether it is a check of the node, which counts for all of its instances.
+    #[prost(bool, tag = "8")]
+    pub is_of_node: bool,
+}
+
+impl CheckResult {
+    pub(crate) fn unheld_status(&self) -> Status {
+        self.status().max(self.held_back())
+    }
 }
 
 /// The value of an entry. Tag 2 is kept for the owner's signature over the key and these bytes.
@@ -122,11 +167,55 @@ struct Envelope {
 impl Instance {
     /// The worst status of its checks, or critical in maintenance. Its node may still be down.
     pub fn status(&self) -> Status {
+        self.worst(CheckResult::status)
+    }
+
+    /// The status that it would have if no check were held back.
+    pub(crate) fn unheld_status(&self) -> Status {
+        self.worst(CheckResult::unheld_status)
+    }
+
+    fn worst(&self, status: fn(&CheckResult) -> Status) -> Status {
         if self.maintenance.is_some() || self.node_maintenance.is_some() {
             return Status::Critical;
         }
-        let all = self.checks.iter().map(CheckResult::status);
-        all.min().unwrap_or(Status::Passing)
+        self.checks
+            .iter()
+            .map(status)
+            .min()
+            .unwrap_or(Status::Passing)
+    }
+
+    /// What its owner knows to be wrong with it.
+    pub(crate) fn why(&self) -> Option<String> {
+        let with = |what: &str, reason: &str| match reason {
+            "" => what.to_owned(),
+            reason => format!("{what}: {reason}"),
+        };
+        if let Some(reason) = &self.node_maintenance {
+            return Some(with("its node is in maintenance", reason));
+        } else if let Some(reason) = &self.maintenance {
+            return Some(with("maintenance", reason));
+        }
+        let order = |it: &&CheckResult| (it.unheld_status(), it.status(), it.held_back.is_none());
+        let worst = self.checks.iter().min_by_key(order)?;
+        let check = match worst.is_of_node {
+            true => format!("{} check of its node", worst.kind),
+            false => format!("{} check", worst.kind),
+        };
+        let held = format!("it is held back after repeated failures of a {check}");
+        match worst.held_back {
+            Some(status) if status == worst.status => {
+                Some(format!("{held}, but is the last resort"))
+            }
+            Some(_) => Some(held),
+            None => (worst.status() != Status::Passing).then(|| with(&check, &worst.reason)),
+        }
+    }
+
+    /// Whether it stands for a check of its node.
+    pub(crate) fn is_of_node(&self) -> bool {
+        self.name.is_empty() && self.id.starts_with(OF_NODE)
     }
 
     /// Whether it has this tag, in any case of its letters.
@@ -144,15 +233,22 @@ impl Instance {
         let value = Some(value).filter(|it| it.len() <= RECORD_BYTES_MAX)?;
         let it = Self::decode(&*Envelope::decode(value).ok()?.instance).ok()?;
         let numbers = [it.port, it.weight, it.warning_weight];
-        let is_valid = is_label(&it.name)
+        let is_valid = (is_name(&it.name) || it.is_of_node())
             && (it.address.is_empty() || is_host(&it.address))
             && numbers.iter().all(|number| *number <= u16::MAX.into());
         is_valid.then_some(it)
     }
 }
 
+/// Whether the text can name a service. It has no `/`, because rights to a service are a prefix.
+pub(crate) fn is_name(text: &str) -> bool {
+    let fits = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:".contains(&byte);
+    let begins = text.starts_with(|first: char| first.is_ascii_alphanumeric());
+    begins && text.len() <= 255 && text.bytes().all(fits)
+}
+
 /// Whether the text is one label of a DNS name. A leading `_` marks the names of RFC 2782.
-pub(crate) fn is_label(text: &str) -> bool {
+fn is_label(text: &str) -> bool {
     let fits = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
     (1..=63).contains(&text.len()) && text.bytes().all(fits) && !text.starts_with(['-', '_'])
 }
@@ -198,7 +294,12 @@ mod tests {
 
     #[test]
     fn a_record_that_no_owner_writes_is_ignored() {
-        for (name, address, port) in [("a.b", "", 1), ("a", "a b", 1), ("a", "", 65_536)] {
+        for (name, address, port) in [
+            ("a/b", "", 1),
+            ("", "", 1),
+            ("a", "a b", 1),
+            ("a", "", 65_536),
+        ] {
             let instance = Instance {
                 name: name.into(),
                 address: address.into(),

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[non_exhaustive]
 pub struct Registration {
-    /// The name of the service: up to 63 letters, digits, `-` and `_`.
+    /// The name of the service: up to 255 letters, digits, `-`, `_`, `.` and `:`.
     #[cfg_attr(feature = "openapi", schema(example = "web"))]
     pub name: String,
     /// The port of the instance, or 0.
@@ -34,13 +34,13 @@ pub struct Registration {
     /// Its share while a check warns. Default 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning_weight: Option<u16>,
-    /// At most 8. Without any, the instance is healthy while its node is up.
+    /// At most 16. Without any, the instance is healthy while its node is up.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<ServiceCheck>,
 }
 
-/// How a node checks an instance. It has exactly one of `http`, `tcp` and `ttl`. Durations are
-/// texts such as `10s`.
+/// How a node checks an instance. It has exactly one of `http`, `tcp`, `grpc` and `ttl`.
+/// Durations are texts such as `10s`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(default)]
@@ -64,7 +64,7 @@ pub struct ServiceCheck {
     /// The longest time of one run. Default 5s, at most 1m.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout: Option<String>,
-    /// `GET`, the default, or `HEAD`.
+    /// `GET`, the default, `HEAD`, `POST` or `OPTIONS`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
     /// Headers of the request. They stay on the node.
@@ -76,6 +76,33 @@ pub struct ServiceCheck {
     /// The instance is removed when the check has been critical for this time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deregister_after: Option<String>,
+    /// As `tcp`, for gRPC's health protocol. `/SERVICE` can follow.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub grpc: Option<String>,
+    /// The body of the request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub body: Option<String>,
+    /// Whether a redirect fails. Otherwise one within the same host and port is followed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disable_redirects: Option<bool>,
+    /// Whether a check by `tcp` or `grpc` uses TLS.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tls: Option<bool>,
+    /// The name by which TLS asks for the server. Default: the host of the target.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tls_server_name: Option<String>,
+    /// Whether an authority of the node's host must vouch for the server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tls_verify: Option<bool>,
+    /// So many runs in a row must fail before it warns. Default: failures do not make it warn.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failures_before_warning: Option<u16>,
+    /// So many runs in a row must fail before it is critical. Default 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failures_before_critical: Option<u16>,
+    /// So many runs in a row must succeed before it recovers. Default 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub successes_before_passing: Option<u16>,
 }
 
 /// An instance of a service.
@@ -118,7 +145,7 @@ pub struct Instance {
 pub struct InstanceCheck {
     /// Unique on its node.
     pub id: String,
-    /// `http`, `tcp`, `ttl` or `command`.
+    /// `http`, `tcp`, `grpc`, `ttl` or `command`.
     pub kind: String,
     /// `passing`, `warning` or `critical`.
     pub status: String,

@@ -155,9 +155,23 @@ impl Handle {
     }
 
     /// The last 512 changes of the members and of the leader that this node has seen since its
-    /// start, oldest first.
+    /// start, and as many of instances, oldest first.
     pub fn timeline(&self) -> Vec<TimelineEvent> {
         self.history.timeline().events()
+    }
+
+    /// Adds a change of an instance at `node` to the timeline.
+    #[doc(hidden)]
+    pub fn note_instance(
+        &self,
+        kind: &'static str,
+        node: (NodeId, String),
+        service: Option<String>,
+        detail: String,
+    ) {
+        self.history
+            .timeline()
+            .note_instance(kind, node, service, detail);
     }
 
     /// The node's statistics counters. They count from the start of the node.

@@ -1,7 +1,8 @@
 //! Timeline: the latest changes of the members and of the leader, as this node has seen them.
 //!
 //! The [history](crate::history) has these changes too, but a busy client pushes them out of it
-//! within seconds. The timeline has a ring of its own, which only these changes enter.
+//! within seconds. The timeline has a ring of its own, which only these changes enter. The changes
+//! of instances have a second one.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -10,10 +11,10 @@ use dui_core::{Event, Member, NodeId, Role};
 use crate::clock;
 use crate::managers::LeaderStatus;
 
-/// How many events the timeline keeps.
+/// How many events each ring keeps.
 const EVENTS_MAX: usize = 512;
 
-/// A change of a member or of the leader.
+/// A change of a member, of the leader or of an instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TimelineEvent {
@@ -21,10 +22,13 @@ pub struct TimelineEvent {
     pub sequence: u64,
     /// When this node saw the change, by its wall clock, in ms since the Unix epoch.
     pub at_ms: u64,
-    /// `joined`, `alive`, `suspect`, `failed`, `left`, `forgotten`, `leader` or `no_leader`.
+    /// `joined`, `alive`, `suspect`, `failed`, `left`, `forgotten`, `leader` or `no_leader`; or
+    /// `instance_` with `passing`, `warning`, `critical` or `removed`.
     pub kind: &'static str,
     /// The id and the name of the member. `None` for `no_leader`.
     pub member: Option<(NodeId, String)>,
+    /// The service, if the change is that of an instance. `member` is then its node.
+    pub service: Option<String>,
     /// More about the change, for people.
     pub detail: String,
 }
@@ -32,6 +36,8 @@ pub struct TimelineEvent {
 #[derive(Debug, Default)]
 pub(crate) struct Timeline {
     events: VecDeque<TimelineEvent>,
+    of_instances: VecDeque<TimelineEvent>,
+    sequence: u64,
     /// The members that have had an event. Any other member that becomes alive has joined.
     members: BTreeSet<NodeId>,
     /// The cluster id, the term and the id of the leader, while there is one.
@@ -42,7 +48,28 @@ pub(crate) struct Timeline {
 
 impl Timeline {
     pub(crate) fn events(&self) -> Vec<TimelineEvent> {
-        self.events.iter().cloned().collect()
+        let mut all: Vec<_> = self
+            .events
+            .iter()
+            .chain(&self.of_instances)
+            .cloned()
+            .collect();
+        all.sort_by_key(|it| it.sequence);
+        all
+    }
+
+    pub(crate) fn note_instance(
+        &mut self,
+        kind: &'static str,
+        node: (NodeId, String),
+        service: Option<String>,
+        detail: String,
+    ) {
+        let event = TimelineEvent {
+            service,
+            ..self.next(kind, Some(node), detail)
+        };
+        keep(&mut self.of_instances, event);
     }
 
     /// Notes an event of the core, if it is about a member.
@@ -88,18 +115,33 @@ impl Timeline {
     }
 
     fn push(&mut self, kind: &'static str, member: Option<&Member>, detail: String) {
-        let sequence = self.events.back().map_or(1, |last| last.sequence + 1);
-        if self.events.len() == EVENTS_MAX {
-            self.events.pop_front();
-        }
-        self.events.push_back(TimelineEvent {
-            sequence,
+        let event = self.next(kind, member.map(|it| (it.id, it.name.to_string())), detail);
+        keep(&mut self.events, event);
+    }
+
+    fn next(
+        &mut self,
+        kind: &'static str,
+        member: Option<(NodeId, String)>,
+        detail: String,
+    ) -> TimelineEvent {
+        self.sequence += 1;
+        TimelineEvent {
+            sequence: self.sequence,
             at_ms: clock::wall_ms(),
             kind,
-            member: member.map(|it| (it.id, it.name.to_string())),
+            member,
+            service: None,
             detail,
-        });
+        }
     }
+}
+
+fn keep(ring: &mut VecDeque<TimelineEvent>, event: TimelineEvent) {
+    if ring.len() == EVENTS_MAX {
+        ring.pop_front();
+    }
+    ring.push_back(event);
 }
 
 #[cfg(test)]
@@ -186,6 +228,15 @@ mod tests {
             timeline.note(&Event::MemberAlive(ann()));
         }
         assert_eq!(timeline.events.len(), EVENTS_MAX);
-        assert_eq!(timeline.events[0].sequence, 3);
+        for _ in 0..2 * EVENTS_MAX {
+            timeline.note_instance(
+                "instance_removed",
+                (NodeId(1), "ann".into()),
+                None,
+                String::new(),
+            );
+        }
+        let all = timeline.events();
+        assert_eq!((all.len(), all[0].sequence), (2 * EVENTS_MAX, 3));
     }
 }

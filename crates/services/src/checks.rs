@@ -7,13 +7,20 @@ use std::sync::Arc;
 
 use dui_catalog::{Check, Definition, Forbidden, Origin, Probe, Registered, Status, Target};
 use dui_node::{addresses_of, is_out_of_files};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-use crate::http;
 use crate::options::Outcome;
 use crate::state::State;
+use crate::{grpc, http, tls};
+
+/// As in Go's client.
+const REDIRECTS_MAX: usize = 10;
+
+trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
 
 /// Starts the checks. They end when the result is dropped.
 pub(crate) fn start(state: &Arc<State>, registered: &Registered) -> JoinSet<()> {
@@ -37,8 +44,8 @@ pub(crate) fn start(state: &Arc<State>, registered: &Registered) -> JoinSet<()> 
 /// tested each time that it is resolved.
 pub(crate) fn allow(state: &State, definition: &Definition) -> Result<(), Forbidden> {
     for probe in definition.checks.iter().flat_map(Check::probe) {
-        if let Probe::Http { target, .. } | Probe::Tcp(target) = probe
-            && let (host, port) = place(state, definition, &target)
+        if let Some(target) = probe.target()
+            && let (host, port) = place(state, definition, target)
             && let Ok(ip) = host.parse()
         {
             state.allow(SocketAddr::new(ip, port))?;
@@ -90,19 +97,17 @@ impl Runner {
     /// `None` if the node has no file for a socket. That says nothing about the instance.
     async fn run(&self) -> Option<Outcome> {
         let time_max = self.check.timeout();
-        let failure = match (&self.probe, self.state.run_command) {
-            (Probe::Command(command), Some(run)) => {
+        let failure = match (&self.probe, self.state.run_command, self.probe.target()) {
+            (Probe::Command(command), Some(run), _) => {
                 return Some(run(command.clone(), time_max).await);
             }
-            (Probe::Http { target, .. } | Probe::Tcp(target), _) => {
-                match timeout(time_max, self.ask(target)).await {
-                    Ok(Ok(outcome)) => return Some(outcome),
-                    Ok(Err(error)) if is_out_of_files(&error) => return None,
-                    Ok(Err(error)) if error.raw_os_error().is_some() => error.kind().to_string(),
-                    Ok(Err(error)) => error.to_string(),
-                    Err(_) => format!("no answer within {time_max:?}"),
-                }
-            }
+            (.., Some(target)) => match timeout(time_max, self.ask(target)).await {
+                Ok(Ok(outcome)) => return Some(outcome),
+                Ok(Err(error)) if is_out_of_files(&error) => return None,
+                Ok(Err(error)) if error.raw_os_error().is_some() => error.kind().to_string(),
+                Ok(Err(error)) => error.to_string(),
+                Err(_) => format!("no answer within {time_max:?}"),
+            },
             _ => "this node runs no commands".into(),
         };
         Some((Status::Critical, failure))
@@ -110,18 +115,42 @@ impl Runner {
 
     async fn ask(&self, target: &Target) -> io::Result<Outcome> {
         let (host, port) = place(&self.state, &self.registered.definition, target);
-        let stream = self.connect(&host, port).await?;
-        let Probe::Http { uses_tls, path, .. } = &self.probe else {
-            return Ok((Status::Passing, String::new()));
+        let uses_tls = self.check.tls || matches!(self.probe, Probe::Http { uses_tls: true, .. });
+        let open = || async {
+            let stream = self.connect(&host, port).await?;
+            io::Result::<Box<dyn Stream>>::Ok(match uses_tls {
+                true => Box::new(tls::secure(stream, &host, &self.check).await?),
+                false => Box::new(stream),
+            })
         };
-        let request = http::request(&self.check, (&host, port), path);
-        let code = http::status(stream, uses_tls.then_some(&host), &request).await?;
-        let status = match code {
-            200..300 => Status::Passing,
-            429 => Status::Warning,
-            _ => Status::Critical,
+        let scheme = if uses_tls { "https" } else { "http" };
+        let place = match host.contains(':') {
+            true => format!("[{host}]:{port}"),
+            false => format!("{host}:{port}"),
         };
-        Ok((status, format!("status {code}")))
+        let mut request = match &self.probe {
+            Probe::Http { path, .. } => http::Request::new(&self.check, (scheme, &place), path),
+            Probe::Grpc(_, service) => {
+                return Ok(grpc::ask(open().await?, &format!("{scheme}://{place}"), service).await);
+            }
+            _ => return open().await.map(|_| (Status::Passing, String::new())),
+        };
+        for _ in 0..=REDIRECTS_MAX {
+            let http::Answer { code, location } = request.send(open().await?).await?;
+            let Some(location) = location.filter(|_| !self.check.disable_redirects) else {
+                let status = match code {
+                    200..300 => Status::Passing,
+                    429 => Status::Warning,
+                    _ => Status::Critical,
+                };
+                return Ok((status, format!("status {code}")));
+            };
+            let away = || io::Error::other(format!("status {code}, to another host or port"));
+            request = request.redirected(code, &location).ok_or_else(away)?;
+        }
+        Err(io::Error::other(format!(
+            "more than {REDIRECTS_MAX} redirects"
+        )))
     }
 
     /// Connects to the very address that was allowed, so that no second lookup can change it.

@@ -6,11 +6,11 @@ use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::num::NonZeroU32;
+use std::num::{NonZeroU16, NonZeroU32};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use dui_catalog::dns::{Endpoint, Finding, QUERY_BYTES_MAX, Request, Subject, Transport};
+use dui_catalog::dns::{Endpoint, Finding, QUERY_BYTES_MAX, Request, Subject, Transport, Zones};
 use dui_node::service::{self, Service};
 use dui_node::{Admission, Bounds};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -45,6 +45,7 @@ pub struct Dns {
     address: SocketAddr,
     rate: NonZeroU32,
     token: Option<String>,
+    records_max: Option<NonZeroU16>,
 }
 
 impl Dns {
@@ -68,6 +69,7 @@ impl Dns {
             address,
             rate: NonZeroU32::new(5_000).expect("it is not 0"),
             token: None,
+            records_max: None,
         })
     }
 
@@ -80,6 +82,15 @@ impl Dns {
     #[must_use]
     pub fn with_rate(self, rate: NonZeroU32) -> Self {
         Self { rate, ..self }
+    }
+
+    /// Puts at most so many instances into an answer, chosen at random. Default: all that fit.
+    #[must_use]
+    pub fn with_records_max(self, records_max: Option<NonZeroU16>) -> Self {
+        Self {
+            records_max,
+            ..self
+        }
     }
 
     /// Asks for the leaders of elections with this token, and not with the rights of the node.
@@ -104,7 +115,11 @@ impl Dns {
         if let Some(token) = &self.token {
             elections = elections.with_token(token);
         }
+        let mut zones = Zones::default();
+        (zones.datacenter, zones.records_max) = (services.datacenter(), self.records_max);
         let server = Arc::new(Server {
+            zones,
+            address: Some(self.address.ip()).filter(|ip| !ip.is_unspecified()),
             services,
             elections,
             open_elections: Arc::new(Semaphore::new(ELECTIONS_MAX)),
@@ -124,6 +139,9 @@ impl Dns {
 }
 
 struct Server {
+    zones: Zones,
+    /// `None` if the server has all addresses of its host.
+    address: Option<IpAddr>,
     services: Services,
     elections: Service,
     open_elections: Arc<Semaphore>,
@@ -139,7 +157,7 @@ impl Server {
                 sleep(PAUSE).await;
                 continue;
             };
-            let answer = match Request::decode(&query[..length], Transport::Udp) {
+            let answer = match Request::decode_for(&self.zones, &query[..length], Transport::Udp) {
                 Err(refusal) => refusal,
                 Ok(request) if !rates.admit(asker.from.ip(), Instant::now()) => {
                     request.answer(Finding::TooOften, 0)
@@ -194,7 +212,7 @@ impl Server {
             .filter(|it| *it <= QUERY_BYTES_MAX)?;
         let mut query = vec![0; length.into()];
         stream.read_exact(&mut query).await.ok()?;
-        let answer = match Request::decode(&query, Transport::Tcp) {
+        let answer = match Request::decode_for(&self.zones, &query, Transport::Tcp) {
             Ok(request) => self.answer(&request).await?,
             Err(refusal) => refusal?,
         };
@@ -208,12 +226,21 @@ impl Server {
     async fn answer(&self, request: &Request) -> Option<Vec<u8>> {
         let finding = match request.subject() {
             Subject::Leader(name) => Box::pin(self.leader(name)).await,
-            subject => self
-                .services
-                .read(|it| subject.find(it))
-                .unwrap_or(Finding::Failed),
+            subject => self.find(subject),
         };
-        request.answer(finding, self.random.hash_one(Instant::now()))
+        request.answer_with(finding, self.random.hash_one(Instant::now()), &|it| {
+            self.find(it)
+        })
+    }
+
+    fn find(&self, subject: &Subject) -> Finding {
+        if *subject == Subject::Server {
+            let address = self.address.or_else(|| self.services.state.address());
+            return address.map_or(Finding::Failed, |ip| self.find(&Subject::Address(ip)));
+        }
+        self.services
+            .read(|it| subject.find(it))
+            .unwrap_or(Finding::Failed)
     }
 
     async fn leader(&self, name: &str) -> Finding {

@@ -1,90 +1,151 @@
-//! HTTP: sends the request of a check, and reads no more of the answer than its status.
-//!
-//! A certificate is not verified, as in the probes of Kubernetes. It rarely names the address of an
-//! instance, and a node has no list of authorities.
+//! HTTP: sends the request of a check, and reads no more of the answer than its head.
 
 use std::io;
-use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
 use dui_catalog::Check;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
+use http::Uri;
+use percent_encoding::percent_decode_str;
 use tokio::io::{
     AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, copy, sink,
 };
-use tokio::net::TcpStream;
 use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
 
 /// No more of an answer is read.
 const ANSWER_BYTES_MAX: u64 = 64 << 10;
 /// How long the rest of an answer may take. A server whose answer is not read logs an error.
 const REST_MAX: Duration = Duration::from_millis(100);
+const REDIRECTS: [u16; 5] = [301, 302, 303, 307, 308];
 
-static TLS: LazyLock<TlsConnector> = LazyLock::new(|| {
-    let builder = ClientConfig::builder_with_provider(provider().into());
-    let builder = builder
-        .with_safe_default_protocol_versions()
-        .expect("ring has them");
-    let builder = builder
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(AnyServer));
-    Arc::new(builder.with_no_client_auth()).into()
-});
-
-#[expect(deprecated, reason = "the node has this cryptography already")]
-fn provider() -> CryptoProvider {
-    ring::default_provider()
+/// The next request of a check whose definition is valid.
+pub(crate) struct Request<'a> {
+    check: &'a Check,
+    /// `http` or `https`, and `HOST:PORT`.
+    origin: (&'a str, &'a str),
+    path: String,
+    method: &'a str,
+    body: Option<&'a str>,
 }
 
-/// The request of a check whose definition is valid.
-pub(crate) fn request(check: &Check, (host, port): (&str, u16), path: &str) -> String {
-    let host = match host.contains(':') {
-        true => format!("[{host}]:{port}"),
-        false => format!("{host}:{port}"),
-    };
-    let usual = [
-        ("Host", &*host),
-        ("User-Agent", "dui-check"),
-        ("Accept", "*/*"),
-        ("Connection", "close"),
-    ];
-    let is_given = |name: &str| check.headers.keys().any(|it| it.eq_ignore_ascii_case(name));
-    let given = check
-        .headers
-        .iter()
-        .map(|(name, value)| (&**name, &**value));
-    let headers = usual
-        .into_iter()
-        .filter(|(name, _)| !is_given(name))
-        .chain(given);
-    let headers: String = headers
-        .map(|(name, value)| format!("{name}: {value}\r\n"))
-        .collect();
-    let method = check.method.as_deref().unwrap_or("GET");
-    format!("{method} {path} HTTP/1.1\r\n{headers}\r\n")
+pub(crate) struct Answer {
+    pub(crate) code: u16,
+    /// Only that of a redirect.
+    pub(crate) location: Option<String>,
 }
 
-/// The status of the answer to `request`. With `tls_name`, the connection uses TLS.
-pub(crate) async fn status(
-    stream: TcpStream,
-    tls_name: Option<&String>,
-    request: &str,
-) -> io::Result<u16> {
-    let Some(name) = tls_name else {
-        return exchange(stream, request).await;
-    };
-    let name = ServerName::try_from(name.clone()).map_err(io::Error::other)?;
-    exchange(TLS.connect(name, stream).await?, request).await
+impl<'a> Request<'a> {
+    pub(crate) fn new(check: &'a Check, origin: (&'a str, &'a str), path: &str) -> Self {
+        Self {
+            check,
+            origin,
+            path: path.into(),
+            method: check.method.as_deref().unwrap_or("GET"),
+            body: check.body.as_deref(),
+        }
+    }
+
+    pub(crate) async fn send(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Unpin,
+    ) -> io::Result<Answer> {
+        exchange(stream, &self.text()).await
+    }
+
+    /// `None` if the redirect leaves the target. The check's secrets and its limits are for that one.
+    pub(crate) fn redirected(mut self, code: u16, location: &str) -> Option<Self> {
+        let uri: Uri = self.absolute(location).parse().ok()?;
+        let (scheme, place) = self.origin;
+        let usual_port = if scheme == "https" { 443 } else { 80 };
+        let with_port = |it: &Uri| {
+            Some(format!(
+                "{}:{}",
+                it.host()?,
+                it.port_u16().unwrap_or(usual_port)
+            ))
+        };
+        let named = self
+            .header("host")
+            .and_then(|host| with_port(&host.parse().ok()?));
+        let to = with_port(&uri).filter(|_| uri.scheme_str() == Some(scheme))?;
+        let mut same = [Some(place), named.as_deref()].into_iter().flatten();
+        same.find(|it| it.eq_ignore_ascii_case(&to))?;
+        let query = uri.query().map(|it| format!("?{it}")).unwrap_or_default();
+        self.path = format!("{}{query}", uri.path());
+        if code < 307 && self.method != "HEAD" {
+            (self.method, self.body) = ("GET", None);
+        }
+        Some(self)
+    }
+
+    fn absolute(&self, location: &str) -> String {
+        let (scheme, place) = self.origin;
+        let path = self.path.split('?').next().unwrap_or_default();
+        let directory = &path[..path.rfind('/').map_or(0, |at| at + 1)];
+        let first = location.split(['/', '?', '#']).next().unwrap_or_default();
+        match location.as_bytes() {
+            _ if first.contains(':') => location.into(),
+            [b'/', b'/', ..] => format!("{scheme}:{location}"),
+            [b'/', ..] => format!("{scheme}://{place}{location}"),
+            [b'?', ..] => format!("{scheme}://{place}{path}{location}"),
+            _ => format!(
+                "{scheme}://{place}{directory}{}",
+                location.trim_start_matches("./")
+            ),
+        }
+    }
+
+    fn header(&self, name: &str) -> Option<&str> {
+        let mut all = self.check.headers.iter();
+        all.find(|it| it.0.eq_ignore_ascii_case(name))
+            .map(|it| it.1.as_str())
+    }
+
+    fn text(&self) -> String {
+        let Self { method, path, .. } = self;
+        let body = self.body.unwrap_or_default();
+        let length = (*method == "POST" || !body.is_empty()).then(|| body.len().to_string());
+        let login = self.login();
+        let usual = [
+            ("Host", Some(self.origin.1)),
+            ("User-Agent", Some("dui-check")),
+            ("Accept", Some("*/*")),
+            ("Connection", Some("close")),
+            ("Content-Length", length.as_deref()),
+            ("Authorization", login.as_deref()),
+        ];
+        let usual = usual
+            .into_iter()
+            .filter(|(name, _)| self.header(name).is_none());
+        let given = self
+            .check
+            .headers
+            .iter()
+            .map(|(name, value)| (&**name, Some(&**value)));
+        let lines = usual
+            .chain(given)
+            .filter_map(|(name, value)| Some(format!("{name}: {}\r\n", value?)));
+        format!(
+            "{method} {path} HTTP/1.1\r\n{}\r\n{body}",
+            lines.collect::<String>()
+        )
+    }
+
+    /// The header for the user and the password in the URL.
+    fn login(&self) -> Option<String> {
+        let uri: Uri = self.check.http.as_ref()?.parse().ok()?;
+        let (login, _) = uri.authority()?.as_str().rsplit_once('@')?;
+        let mut bytes: Vec<u8> = percent_decode_str(login).collect();
+        bytes.extend((!login.contains(':')).then_some(b':'));
+        Some(format!("Basic {}", BASE64_STANDARD.encode(bytes)))
+    }
 }
 
 async fn exchange(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     request: &str,
-) -> io::Result<u16> {
+) -> io::Result<Answer> {
     stream.write_all(request.as_bytes()).await?;
     stream.flush().await?;
     let mut answer = BufReader::new(stream.take(ANSWER_BYTES_MAX));
@@ -92,8 +153,17 @@ async fn exchange(
     while answer.read_until(b'\n', &mut line).await? > 0 {
         match code(&line).filter(|_| is_first) {
             Some(code @ 200..) => {
+                let mut location = None;
+                while REDIRECTS.contains(&code)
+                    && location.is_none()
+                    && !line.trim_ascii().is_empty()
+                {
+                    line.clear();
+                    answer.read_until(b'\n', &mut line).await?;
+                    location = location_in(&line);
+                }
                 _ = timeout(REST_MAX, copy(&mut answer, &mut sink())).await;
-                return Ok(code);
+                return Ok(Answer { code, location });
             }
             None if is_first => break,
             // The real answer follows the empty line of an interim one, such as 103.
@@ -109,44 +179,10 @@ fn code(line: &[u8]) -> Option<u16> {
     str::from_utf8(digits).ok()?.parse().ok()
 }
 
-#[derive(Debug)]
-struct AnyServer;
-
-impl ServerCertVerifier for AnyServer {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        provider()
-            .signature_verification_algorithms
-            .supported_schemes()
-    }
+fn location_in(line: &[u8]) -> Option<String> {
+    let (name, value) = str::from_utf8(line).ok()?.split_once(':')?;
+    name.eq_ignore_ascii_case("location")
+        .then(|| value.trim().into())
 }
 
 #[cfg(test)]
@@ -167,7 +203,47 @@ mod tests {
             ("", None),
         ] {
             let endless = join(answer.as_bytes().chain(repeat(b'x')), sink());
-            assert_eq!(exchange(endless, "").await.ok(), status, "{answer}");
+            assert_eq!(
+                exchange(endless, "").await.ok().map(|it| it.code),
+                status,
+                "{answer}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_redirect_stays_at_the_target_and_keeps_the_login() {
+        let mut check = Check::default();
+        check.http = Some("http://ann:p%40@db/a/b?c".into());
+        (check.method, check.body) = (Some("POST".into()), Some("{}".into()));
+        check.headers.insert("host".into(), "shop".into());
+        let next = |code, location| {
+            let request = Request::new(&check, ("http", "db:80"), "/a/b?c");
+            request.redirected(code, location).map(|it| it.text())
+        };
+        for (location, path) in [
+            ("/up#x", "/up"),
+            ("up?d=e:f", "/a/up?d=e:f"),
+            ("?d", "/a/b?d"),
+            ("//DB", "/"),
+            ("http://shop:80/up", "/up"),
+        ] {
+            let text = next(302, location).unwrap_or_default();
+            assert!(
+                text.starts_with(&format!("GET {path} HTTP/1.1\r\n")),
+                "{location}: {text}"
+            );
+            assert!(text.contains("Basic YW5uOnBA\r\n") && text.ends_with("\r\n\r\n"));
+        }
+        assert!(next(307, "/").is_some_and(|it| it.starts_with("POST") && it.ends_with("{}")));
+        for away in [
+            "http://db:81/",
+            "https://db:80/",
+            "//db.example/",
+            "http://db@other/",
+            "/a b",
+        ] {
+            assert_eq!(next(302, away), None, "{away}");
         }
     }
 }

@@ -22,13 +22,16 @@
 mod checks;
 mod dns;
 mod follow;
+mod grpc;
 mod http;
 mod job;
+mod news;
 mod options;
 mod publish;
 mod registry;
 mod services;
 mod state;
+mod tls;
 mod udp;
 
 pub use dns::Dns;

@@ -21,4 +21,6 @@ pub struct Options {
     pub targets: Targets,
     /// Without it, a check with a command is critical.
     pub run_command: Option<RunCommand>,
+    /// What Consul's routes and DNS call the cluster: a DNS label. Default: `dc1`.
+    pub datacenter: Option<String>,
 }

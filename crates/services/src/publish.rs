@@ -28,7 +28,7 @@ pub(crate) async fn publish(state: &State, catch_ups: mpsc::Sender<CatchUp>) {
 }
 
 async fn round(state: &State, catch_ups: &mpsc::Sender<CatchUp>) -> Result<(), String> {
-    let publications = state.agent().take_writes();
+    let publications = state.input(|agent, _| agent.take_writes());
     let mut refusals = Vec::new();
     if !publications.is_empty() {
         let writes = publications.iter().map(write).collect();

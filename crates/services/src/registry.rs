@@ -16,7 +16,7 @@ use crate::state::State;
 const FILE: &str = "services";
 const PUT_ASIDE: &str = "services.damaged";
 const FORMAT: &str = "dui-services 1";
-/// Twice the largest file that a node writes.
+/// More than the largest file that a node writes.
 const FILE_BYTES_MAX: u64 = 40 << 20;
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]

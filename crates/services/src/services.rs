@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use dui_catalog::dns::Zones;
 use dui_catalog::{
-    Catalog, Definition, Instance, Listed, Node, Origin, Owner, Refused, Serial, Status,
+    Catalog, Check, Definition, Instance, Listed, Node, Origin, Owner, Refused, Serial, Status,
 };
 use dui_node::Handle;
 use dui_node::core::Mono;
@@ -42,7 +43,16 @@ impl Services {
     /// a node, because two owners would undo each other's entries.
     pub async fn start(node: Handle, options: Options) -> Result<Self, Error> {
         let me = node.this().await?.member.id;
-        let state = Arc::new(State::new(node, me, options.targets, options.run_command));
+        let datacenter = options
+            .datacenter
+            .map_or(Zones::default().datacenter, Into::into);
+        let state = Arc::new(State::new(
+            node,
+            me,
+            datacenter,
+            options.targets,
+            options.run_command,
+        ));
         let events = follow::subscribe(&state);
         follow::load(&state).await?;
         if let Some((dir, files)) = state.node.data_dir().zip(state.node.small_files()) {
@@ -218,6 +228,34 @@ impl Services {
 
     fn listed(&self, instance: Instance) -> Result<Listed, Error> {
         self.read_own(|_, node| Listed::new(node.clone(), instance))
+    }
+}
+
+/// For Consul's routes.
+#[doc(hidden)]
+impl Services {
+    pub fn datacenter(&self) -> Arc<str> {
+        self.state.datacenter.clone()
+    }
+
+    /// Like [`Self::register`], but the checks that `definition` does not replace stay.
+    pub async fn register_keeping_checks(&self, definition: Definition) -> Result<(), Error> {
+        definition.validate().map_err(Refused::from)?;
+        checks::allow(&self.state, &definition)?;
+        self.change(|owner, now| owner.register_keeping_checks(now, definition))?;
+        self.stored().await
+    }
+
+    /// Adds a check with an id to an instance, or without an `instance` to the node.
+    pub async fn add_check(&self, instance: Option<&str>, check: Check) -> Result<(), Error> {
+        checks::allow(&self.state, &Definition::of_node(check.clone()))?;
+        self.change(|owner, now| owner.add_check(now, instance, check))?;
+        self.stored().await
+    }
+
+    pub async fn remove_check(&self, id: &str) -> Result<(), Error> {
+        self.change(|owner, now| owner.remove_check(now, id))?;
+        self.stored().await
     }
 }
 

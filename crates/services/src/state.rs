@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::AtomicUsize;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dui_catalog::{Agent, Forbidden, Refused, Targets};
@@ -13,6 +13,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use crate::job::Job;
+use crate::news;
 use crate::options::RunCommand;
 
 /// How long the list of this host's addresses is used. Reading it takes a dozen system calls.
@@ -61,6 +62,7 @@ pub(crate) enum Stage {
 pub(crate) struct State {
     pub(crate) node: Handle,
     pub(crate) me: NodeId,
+    pub(crate) datacenter: Arc<str>,
     agent: Mutex<Agent>,
     pub(crate) run_command: Option<RunCommand>,
     targets: Targets,
@@ -81,12 +83,14 @@ impl State {
     pub(crate) fn new(
         node: Handle,
         me: NodeId,
+        datacenter: Arc<str>,
         targets: Targets,
         run_command: Option<RunCommand>,
     ) -> Self {
         Self {
             node,
             me,
+            datacenter,
             agent: Mutex::new(Agent::new(me)),
             run_command,
             targets,
@@ -131,6 +135,14 @@ impl State {
         }
         if agent.owner.has_redefined() || agent.deadline() < deadline {
             self.changed.notify_one();
+        }
+        for (owner, it) in agent.take_news() {
+            if owner == self.me {
+                news::log(&it);
+            }
+            if let Some(owner) = agent.catalog().node(owner) {
+                news::note(&self.node, owner, it);
+            }
         }
         let version = agent.catalog().version();
         self.version

@@ -18,17 +18,17 @@ __all__ = ["Registration", "ServiceCheck"]
 
 @dataclass(frozen=True)
 class ServiceCheck:
-    """How a node checks an instance. Give exactly one of `http`, `tcp` and `ttl`.
+    """How a node checks an instance. Give exactly one of `http`, `tcp`, `grpc` and `ttl`.
 
     `http` is a URL, or a path at the instance. The check passes if the status is 2xx, and warns
-    if it is 429. It can have a `method` (GET or HEAD) and `headers`. `tcp` is `HOST:PORT`, or
+    if it is 429. It can have a `method`, `headers` and a `body`. `tcp` is `HOST:PORT`, or
     `""` for the instance. The check passes if the port accepts. `ttl` is the longest time between
     two calls of `heartbeat`.
 
     Times are in seconds. `interval` is the time between two runs (default 10, at least 0.5), and
     `timeout` the longest time for one run (default 5, at most 60). `status` is the status before
     the first result (default `critical`). `deregister_after` removes the instance after the check
-    was critical for so long.
+    was critical for so long. docs/services.md describes `grpc`, TLS, redirects and the counts.
     """
 
     http: str | None = None
@@ -37,10 +37,19 @@ class ServiceCheck:
     id: str | None = None
     interval: float | None = None
     timeout: float | None = None
-    method: Literal["GET", "HEAD"] | None = None
+    method: Literal["GET", "HEAD", "POST", "OPTIONS"] | None = None
     headers: Mapping[str, str] | None = None
     status: CheckStatus | None = None
     deregister_after: float | None = None
+    grpc: str | None = None
+    body: str | None = None
+    disable_redirects: bool | None = None
+    tls: bool | None = None
+    tls_server_name: str | None = None
+    tls_verify: bool | None = None
+    failures_before_warning: int | None = None
+    failures_before_critical: int | None = None
+    successes_before_passing: int | None = None
 
     @property
     def json(self) -> dict[str, Any]:
@@ -53,7 +62,7 @@ class ServiceCheck:
 class Registration:
     """An instance to register, such as `Registration("web", 8080)`.
 
-    `name` is the name of the service: up to 63 letters, digits, `-` and `_`. `id` is unique on
+    `name` is the name of the service: up to 255 letters, digits and `-_.:`. `id` is unique on
     the node (default `NAME-PORT`). `address` is an IP address or a host name (default: the
     address of the node). `weight` is the weight in SRV records, and `warning_weight` replaces it
     while a check warns. Both are 1 by default.

@@ -826,7 +826,7 @@ class InstanceCheck:
     """The last result of one check. `reason` explains the status, as text for people."""
 
     id: str
-    kind: Literal["http", "tcp", "ttl", "command"]
+    kind: Literal["http", "tcp", "grpc", "ttl", "command"]
     status: CheckStatus
     reason: str
 

@@ -210,6 +210,7 @@ fn reads(call: Option<&Call>, request: &Request) -> bool {
 
 /// Decides what can be decided without waiting.
 fn decide(app: &App, call: Option<&Call>, request: &mut Request) -> Stage {
+    super::shown::adopt_token_of_query(request);
     let credential = Shown::of(call, request).of_user(&app.policy());
     let Some(credential) = credential.filter(|_| !call.is_some_and(Call::is_open)) else {
         return Stage::Decided(admit(app, call, None, request));

@@ -1,16 +1,20 @@
 //! Shown: the token and the certificate that come with a request, and what the managers learn of them.
 
 use axum::extract::Request;
-use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
+use axum::http::{HeaderMap, HeaderValue};
 use dui_kv::Auth;
 use dui_node::service::Identity;
 
 use crate::access::auth::{Policy, Principal};
 use crate::access::users::Credential;
 use crate::etcd::{self, Call};
+use crate::exchange::extract::decode;
 use crate::server::connection::Connection;
 use crate::server::tls::name::Names;
+
+const CONSUL_TOKEN: &str = "x-consul-token";
+const CONSUL_AREAS: [&str; 4] = ["/v1/agent/", "/v1/catalog/", "/v1/health/", "/v1/status/"];
 
 #[derive(Clone, Copy)]
 pub(super) struct Shown<'a> {
@@ -27,7 +31,7 @@ impl<'a> Shown<'a> {
             token: bearer(headers).or_else(|| match call {
                 Some(_) => etcd::token(headers),
                 None => headers
-                    .get("x-consul-token")?
+                    .get(CONSUL_TOKEN)?
                     .to_str()
                     .ok()
                     .filter(|it| !it.is_empty()),
@@ -65,6 +69,21 @@ impl<'a> Shown<'a> {
             (None, Some(names)) if !has_line(&names.line) => identity.with_certificate(&names.user),
             (None, _) => identity,
         }
+    }
+}
+
+/// Makes a header of `?token=`. Proxies log URLs, so only Consul's routes take it.
+pub(super) fn adopt_token_of_query(request: &mut Request) {
+    let uri = request.uri();
+    let query = uri
+        .query()
+        .filter(|_| CONSUL_AREAS.iter().any(|it| uri.path().starts_with(it)));
+    let token = query.and_then(|query| query.split('&').find_map(|it| it.strip_prefix("token=")));
+    let token = token
+        .filter(|it| !it.is_empty())
+        .and_then(|it| decode(it, false));
+    if let Some(token) = token.and_then(|it| HeaderValue::from_bytes(&it).ok()) {
+        request.headers_mut().insert(CONSUL_TOKEN, token);
     }
 }
 

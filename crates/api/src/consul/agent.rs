@@ -1,31 +1,34 @@
 //! Agent: Consul's routes under `agent/` and `status/`. They concern the node that gets the request.
 
-use axum::http::StatusCode;
-use axum::response::IntoResponse;
+use axum::http::header::ACCEPT;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
 use dui_kv::Level;
 use dui_services::Error;
-use dui_services::catalog::{Instance, Node, Refused, Status};
-use serde_json::{Map, Value, json};
+use dui_services::catalog::{Definition, Instance, Node, Refused, Status};
+use serde_json::{Value, json};
 
-use super::json::{self, DATACENTER};
 use super::parameters::Failure;
-use super::{Answer, Asked, registration};
+use super::registration::{self, Fields};
+use super::{Answer, Asked, Sent, json};
 use crate::control::convert;
 use crate::exchange::answer::Json;
 use crate::exchange::ask::ask;
-use crate::exchange::body::Body;
-use crate::exchange::refusal::Refusal;
-use crate::services::access::{check, check_instance, check_owned, may};
+use crate::services::access::{check, check_instance, may};
 use crate::services::own::permitted;
 use crate::services::reader::Reader;
 
-/// A body, or why it cannot be read. The handler refuses in Consul's form.
-type Sent = Result<Body, Refusal>;
+/// The oldest Consul at which Nomad places a job with a service.
+const VERSION: &str = "1.8.0";
 
 pub(crate) async fn this(asked: Asked) -> Answer {
+    let voters = voters(&asked).await?;
     let this = asked.reader.app.services()?.read_own(|_, node| {
-        let config = json!({"Datacenter": DATACENTER, "NodeName": node.label, "NodeID": json::node_id(node)});
-        json!({"Config": config, "Member": json::member(node), "Meta": {}})
+        let config = json!({
+            "Datacenter": asked.json.datacenter, "NodeName": node.label, "NodeID": json::node_id(node),
+            "Server": voters.iter().any(|it| it.id == node.id), "Version": VERSION, "Revision": "dui",
+        });
+        json!({"Config": config, "DebugConfig": {}, "Member": asked.json.member(node), "Meta": {}})
     })?;
     Ok(Json(this).into_response())
 }
@@ -33,20 +36,40 @@ pub(crate) async fn this(asked: Asked) -> Answer {
 pub(crate) async fn members(asked: Asked) -> Answer {
     let services = asked.reader.app.services()?;
     let nodes = services.read(|catalog| catalog.nodes().cloned().collect::<Vec<_>>())?;
-    let members: Value = nodes.iter().map(|it| json::member(it)).collect();
+    let members: Value = nodes.iter().map(|it| asked.json.member(it)).collect();
     Ok(Json(members).into_response())
 }
 
 pub(crate) async fn services(asked: Asked) -> Answer {
-    let (_, all, _) = own(&asked.reader)?;
-    by("ID", all.iter().map(json::service))
+    let (_, all) = own(&asked.reader, |_| true)?;
+    Ok(Json(json::by("ID", all.iter().map(|it| asked.json.service(it)))).into_response())
 }
 
-pub(crate) async fn checks(asked: Asked) -> Answer {
-    let (node, all, reason) = own(&asked.reader)?;
-    let maintenance = reason.map(|reason| json::node_maintenance(&node, &reason));
-    let checks = all.iter().flat_map(|it| json::checks(&node, it));
-    by("CheckID", checks.chain(maintenance))
+pub(crate) async fn service(asked: Asked) -> Answer {
+    let (_, all) = own(&asked.reader, |it| it.id() == asked.last())?;
+    Ok(Json(asked.json.service(all.first().ok_or_else(unknown)?)).into_response())
+}
+
+pub(crate) async fn health_by_id(asked: Asked, headers: HeaderMap) -> Answer {
+    let (node, all) = own(&asked.reader, |it| it.id() == asked.last())?;
+    let it = all.first().ok_or_else(unknown)?;
+    Ok(judged(&asked, &headers, it, health(&asked, &node, it)))
+}
+
+pub(crate) async fn health_by_name(asked: Asked, headers: HeaderMap) -> Answer {
+    let (node, all) = own(&asked.reader, |it| {
+        it.name.eq_ignore_ascii_case(asked.last())
+    })?;
+    let worst = all
+        .iter()
+        .min_by_key(|it| it.status())
+        .ok_or_else(unknown)?;
+    Ok(judged(
+        &asked,
+        &headers,
+        worst,
+        all.iter().map(|it| health(&asked, &node, it)).collect(),
+    ))
 }
 
 pub(crate) async fn leader(asked: Asked) -> Answer {
@@ -54,11 +77,19 @@ pub(crate) async fn leader(asked: Asked) -> Answer {
     Ok(Json(leader.address.unwrap_or_default()).into_response())
 }
 
+pub(crate) async fn peers(asked: Asked) -> Answer {
+    let addresses: Vec<_> = voters(&asked).await?.iter().map(|it| it.address).collect();
+    Ok(Json(addresses).into_response())
+}
+
 pub(crate) async fn register(asked: Asked, body: Sent) -> Result<(), Failure> {
     let Reader { app, client, .. } = &asked.reader;
-    let definition = registration::definition(&body?.0).map_err(Failure::bad)?;
-    let definition = permitted(app, client, definition)?;
-    Ok(app.services()?.register(definition).await.map(drop)?)
+    let definition = Fields::parse(&body?.0).and_then(registration::definition);
+    let definition = permitted(app, client, definition.map_err(Failure::bad)?)?;
+    match asked.parameters.switch("replace-existing-checks")? {
+        Some(true) => Ok(app.services()?.register(definition).await.map(drop)?),
+        _ => Ok(app.services()?.register_keeping_checks(definition).await?),
+    }
 }
 
 pub(crate) async fn deregister(asked: Asked) -> Result<(), Failure> {
@@ -88,43 +119,61 @@ pub(crate) async fn node_maintenance(asked: Asked) -> Result<(), Failure> {
         .await?)
 }
 
-pub(crate) async fn pass(asked: Asked) -> Result<(), Failure> {
-    heartbeat(&asked, Status::Passing, asked.parameters.given("note"))
-}
-
-pub(crate) async fn warn(asked: Asked) -> Result<(), Failure> {
-    heartbeat(&asked, Status::Warning, asked.parameters.given("note"))
-}
-
-pub(crate) async fn fail(asked: Asked) -> Result<(), Failure> {
-    heartbeat(&asked, Status::Critical, asked.parameters.given("note"))
-}
-
-pub(crate) async fn update(asked: Asked, body: Sent) -> Result<(), Failure> {
-    let (status, output) = registration::update(&body?.0).map_err(Failure::bad)?;
-    heartbeat(&asked, status, Some(&output))
-}
-
-/// This node, its instances that the client may see, and the reason for its maintenance.
-fn own(
+/// This node, and those of its instances that are `wanted` and that the client may see. No check is
+/// held back here.
+pub(super) fn own(
     Reader { app, client, .. }: &Reader,
-) -> Result<(Node, Vec<Instance>, Option<String>), Failure> {
+    wanted: impl Fn(&Definition) -> bool,
+) -> Result<(Node, Vec<Instance>), Failure> {
     Ok(app.services()?.read_own(|owner, node| {
-        let all = owner
-            .instances()
-            .filter(|it| may(client, Level::Read, Some(&it.name)));
-        (
-            Node::clone(node),
-            all.collect(),
-            owner.maintenance().map(str::to_owned),
-        )
+        let is_shown = |it: &Definition| wanted(it) && may(client, Level::Read, Some(&it.name));
+        let mut all: Vec<_> = owner.instances_where(is_shown).collect();
+        all.iter_mut()
+            .flat_map(|it| &mut it.checks)
+            .for_each(|it| owner.unhold(it));
+        (Node::clone(node), all)
     })?)
 }
 
-/// An object that has each item under its field `key`.
-fn by(key: &str, all: impl Iterator<Item = Value>) -> Answer {
-    let keyed = all.map(|it| (it[key].as_str().unwrap_or_default().to_owned(), it));
-    Ok(Json(keyed.collect::<Map<_, _>>()).into_response())
+fn unknown() -> Error {
+    Refused::Unknown.into()
+}
+
+fn health(asked: &Asked, node: &Node, it: &Instance) -> Value {
+    json!({"AggregatedStatus": aggregated(it), "Service": asked.json.service(it), "Checks": json::all_checks(node, it)})
+}
+
+fn aggregated(it: &Instance) -> &'static str {
+    match it.maintenance.is_some() || it.node_maintenance.is_some() {
+        true => "maintenance",
+        false => it.status().as_str(),
+    }
+}
+
+/// An answer whose status a load balancer can take as that of the instance.
+fn judged(asked: &Asked, headers: &HeaderMap, worst: &Instance, json: Value) -> Response {
+    let status = match worst.status() {
+        Status::Passing => StatusCode::OK,
+        Status::Warning => StatusCode::TOO_MANY_REQUESTS,
+        Status::Critical => StatusCode::SERVICE_UNAVAILABLE,
+    };
+    let accepts_text = headers
+        .get(ACCEPT)
+        .is_some_and(|it| it.as_bytes().starts_with(b"text/plain"));
+    match accepts_text || asked.parameters.given("format") == Some("text") {
+        true => (status, aggregated(worst)).into_response(),
+        false => (status, Json(json)).into_response(),
+    }
+}
+
+async fn voters(Asked { reader, .. }: &Asked) -> Result<Vec<dui_node::core::Member>, Failure> {
+    let news = ask(reader.app.handle().leader()).await?.news;
+    let mut all = ask(reader.app.handle().members()).await?;
+    all.retain(|it| {
+        news.as_ref()
+            .is_some_and(|news| news.voters.contains(&it.id))
+    });
+    Ok(all)
 }
 
 /// The reason for a maintenance that begins, or `None` for one that ends.
@@ -133,18 +182,4 @@ fn reason(Asked { parameters, .. }: &Asked) -> Result<Option<&str>, Failure> {
         Some(on) => Ok(on.then(|| parameters.given("reason").unwrap_or_default())),
         None => Err(Failure::bad("Missing value for enable")),
     }
-}
-
-fn heartbeat(asked: &Asked, status: Status, note: Option<&str>) -> Result<(), Failure> {
-    let Reader { app, client, .. } = &asked.reader;
-    let (services, id) = (app.services()?, asked.last());
-    let Some(of) = services.read_own(|owner, _| owner.of_check(id).cloned())? else {
-        // Consul's status. Its clients register again after it.
-        return Err(Failure(
-            StatusCode::INTERNAL_SERVER_ERROR,
-            Refused::Unknown.to_string(),
-        ));
-    };
-    check_owned(app, client, &of.definition.name, id)?;
-    Ok(services.heartbeat(id, status, note.unwrap_or_default())?)
 }

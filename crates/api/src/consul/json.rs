@@ -1,65 +1,75 @@
 //! JSON: nodes, instances and checks, with Consul's field names.
 
-use dui_services::catalog::{Instance, Listed, Node, Presence, Status};
-use serde_json::{Value, json};
+use std::sync::Arc;
 
-pub(super) const DATACENTER: &str = "dc1";
+use dui_services::catalog::{CheckResult, Instance, Listed, Node, Presence, Status};
+use serde_json::{Map, Value, json};
+
+/// Writes what names the datacenter.
+#[derive(Clone)]
+pub(super) struct Writer {
+    pub(super) datacenter: Arc<str>,
+}
+
+impl Writer {
+    pub(super) fn node(&self, node: &Node) -> Value {
+        let ip = node.address.ip();
+        json!({
+            "ID": node_id(node), "Node": node.label, "Address": ip, "Datacenter": self.datacenter,
+            "TaggedAddresses": {"lan": ip, "wan": ip}, "Meta": {},
+        })
+    }
+
+    pub(super) fn member(&self, node: &Node) -> Value {
+        let status = match node.presence {
+            Presence::Up => 1,
+            _ if node.has_left => 3,
+            _ => 4,
+        };
+        json!({
+            "Name": node.label, "Addr": node.address.ip(), "Port": node.address.port(), "Status": status,
+            "Tags": {"role": "node", "dc": self.datacenter, "id": node_id(node)},
+        })
+    }
+
+    pub(super) fn service(&self, it: &Instance) -> Value {
+        let mut json = json!({
+            "ID": it.id, "Service": it.name, "Tags": it.tags, "Address": it.address, "Port": it.port,
+            "Meta": it.meta, "Weights": weights(it), "EnableTagOverride": it.enable_tag_override,
+            "Datacenter": self.datacenter, "CreateIndex": it.created_ms, "ModifyIndex": it.modified_ms,
+        });
+        add_tagged_addresses(&mut json, "TaggedAddresses", it);
+        json
+    }
+
+    /// An item of `catalog/service/NAME`.
+    pub(super) fn flat(&self, listed: &Listed) -> Value {
+        let (it, ip) = (&listed.instance, listed.node.address.ip());
+        let mut json = json!({
+            "ID": node_id(&listed.node), "Node": listed.node.label, "Address": ip, "Datacenter": self.datacenter,
+            "TaggedAddresses": {"lan": ip, "wan": ip}, "NodeMeta": {},
+            "ServiceID": it.id, "ServiceName": it.name, "ServiceTags": it.tags, "ServiceAddress": it.address,
+            "ServicePort": it.port, "ServiceMeta": it.meta, "ServiceWeights": weights(it),
+            "ServiceEnableTagOverride": it.enable_tag_override,
+            "CreateIndex": it.created_ms, "ModifyIndex": it.modified_ms,
+        });
+        add_tagged_addresses(&mut json, "ServiceTaggedAddresses", it);
+        json
+    }
+
+    /// An item of `health/service/NAME`.
+    pub(super) fn health(&self, listed: &Listed) -> Value {
+        let (of, it) = (&listed.node, &listed.instance);
+        let mut all = vec![serf_health(of, listed.node_counts, 1)];
+        all.extend(all_checks(of, it));
+        json!({"Node": self.node(of), "Service": self.service(it), "Checks": all})
+    }
+}
 
 /// Consul's ids have the form of a UUID.
 pub(super) fn node_id(node: &Node) -> String {
     let id = node.id.to_string();
     [&id[..8], &id[8..12], &id[12..16], &id[16..20], &id[20..]].join("-")
-}
-
-pub(super) fn node(node: &Node) -> Value {
-    let ip = node.address.ip();
-    json!({
-        "ID": node_id(node), "Node": node.label, "Address": ip, "Datacenter": DATACENTER,
-        "TaggedAddresses": {"lan": ip, "wan": ip}, "Meta": {},
-    })
-}
-
-pub(super) fn member(node: &Node) -> Value {
-    let status = match node.presence {
-        Presence::Up => 1,
-        _ if node.has_left => 3,
-        _ => 4,
-    };
-    json!({
-        "Name": node.label, "Addr": node.address.ip(), "Port": node.address.port(), "Status": status,
-        "Tags": {"role": "node", "dc": DATACENTER, "id": node_id(node)},
-    })
-}
-
-pub(super) fn service(it: &Instance) -> Value {
-    json!({
-        "ID": it.id, "Service": it.name, "Tags": it.tags, "Address": it.address, "Port": it.port,
-        "Meta": it.meta, "Weights": weights(it), "EnableTagOverride": false,
-    })
-}
-
-/// An item of `catalog/service/NAME`.
-pub(super) fn flat(listed: &Listed) -> Value {
-    let (it, ip) = (&listed.instance, listed.node.address.ip());
-    json!({
-        "ID": node_id(&listed.node), "Node": listed.node.label, "Address": ip, "Datacenter": DATACENTER,
-        "TaggedAddresses": {"lan": ip, "wan": ip}, "NodeMeta": {},
-        "ServiceID": it.id, "ServiceName": it.name, "ServiceTags": it.tags, "ServiceAddress": it.address,
-        "ServicePort": it.port, "ServiceMeta": it.meta, "ServiceWeights": weights(it),
-    })
-}
-
-/// An item of `health/service/NAME`.
-pub(super) fn health(listed: &Listed) -> Value {
-    let (of, it) = (&listed.node, &listed.instance);
-    let mut all = vec![serf_health(of, listed.node_counts, 1)];
-    all.extend(
-        it.node_maintenance
-            .as_deref()
-            .map(|reason| node_maintenance(of, reason)),
-    );
-    all.extend(checks(of, it));
-    json!({"Node": node(of), "Service": service(it), "Checks": all})
 }
 
 /// The check that stands for the node itself.
@@ -70,36 +80,89 @@ pub(super) fn serf_health(node: &Node, counts: bool, modify_index: u64) -> Value
             Status::Passing,
             "The node has just gone down, but no other instance is healthy",
         ),
+        (false, _) if node.is_suspect => (Status::Critical, "The node is suspect"),
         (false, _) => (Status::Critical, "The node is down"),
     };
-    let mut check = check(node, None, "serfHealth", status, output);
+    let mut check = check(
+        node,
+        None,
+        ("serfHealth", "Serf Health Status"),
+        status,
+        output,
+    );
     check["ModifyIndex"] = modify_index.into();
     check
 }
 
-pub(super) fn node_maintenance(node: &Node, reason: &str) -> Value {
-    check(node, None, "_node_maintenance", Status::Critical, reason)
+/// The checks of a node, and its maintenance.
+pub(super) fn checks_of_node<'a>(
+    node: &Node,
+    results: impl IntoIterator<Item = &'a CheckResult>,
+    reason: Option<&str>,
+) -> Vec<Value> {
+    let names = ("_node_maintenance", "Node Maintenance Mode");
+    let maintenance = reason.map(|reason| maintenance(node, None, names, reason));
+    let own = results.into_iter().filter(|it| it.is_of_node);
+    own.map(|it| result(node, None, it))
+        .chain(maintenance)
+        .collect()
 }
 
-/// The checks of an instance itself.
-pub(super) fn checks(node: &Node, it: &Instance) -> Vec<Value> {
-    let own = it.checks.iter().map(|result| {
-        let mut check = check(node, Some(it), &result.id, result.status(), &result.reason);
-        check["Type"] = result.kind.as_str().into();
-        check
+/// The checks of an instance itself, and its maintenance.
+pub(super) fn checks(node: &Node, of: &Instance) -> Vec<Value> {
+    let own = of.checks.iter().filter(|it| !it.is_of_node);
+    let maintenance = of.maintenance.iter().map(|reason| {
+        let id = format!("_service_maintenance:{}", of.id);
+        // Spring knows it by this name.
+        maintenance(node, Some(of), (&id, "Service Maintenance Mode"), reason)
     });
-    let maintenance = it.maintenance.iter().map(|reason| {
-        let id = format!("_service_maintenance:{}", it.id);
-        check(node, Some(it), &id, Status::Critical, reason)
-    });
-    own.chain(maintenance).collect()
+    own.map(|it| result(node, Some(of), it))
+        .chain(maintenance)
+        .collect()
 }
 
-fn check(node: &Node, of: Option<&Instance>, id: &str, status: Status, output: &str) -> Value {
+/// All checks that decide about an instance, but for `serfHealth`.
+pub(super) fn all_checks(node: &Node, of: &Instance) -> Vec<Value> {
+    [
+        checks_of_node(node, &of.checks, of.node_maintenance.as_deref()),
+        checks(node, of),
+    ]
+    .concat()
+}
+
+/// An object that has each item under its field `key`.
+pub(super) fn by(key: &str, all: impl IntoIterator<Item = Value>) -> Map<String, Value> {
+    let keyed = |it: Value| (it[key].as_str().unwrap_or_default().to_owned(), it);
+    all.into_iter().map(keyed).collect()
+}
+
+fn result(node: &Node, of: Option<&Instance>, it: &CheckResult) -> Value {
+    let name = if it.name.is_empty() { &it.id } else { &it.name };
+    let output = match it.held_back {
+        Some(_) => "It is held back after repeated failures",
+        None => &it.reason,
+    };
+    let mut check = check(node, of, (&it.id, name), it.status(), output);
+    (check["Type"], check["Notes"]) = (it.kind.as_str().into(), it.notes.as_str().into());
+    check
+}
+
+fn maintenance(node: &Node, of: Option<&Instance>, names: (&str, &str), reason: &str) -> Value {
+    let mut check = check(node, of, names, Status::Critical, reason);
     // `consul maint` reads the reason from the notes.
-    let notes = if id.starts_with('_') { output } else { "" };
+    (check["Type"], check["Notes"]) = ("maintenance".into(), reason.into());
+    check
+}
+
+fn check(
+    node: &Node,
+    of: Option<&Instance>,
+    (id, name): (&str, &str),
+    status: Status,
+    output: &str,
+) -> Value {
     json!({
-        "Node": node.label, "CheckID": id, "Name": id, "Status": status, "Output": output, "Notes": notes,
+        "Node": node.label, "CheckID": id, "Name": name, "Status": status, "Output": output, "Notes": "",
         "ServiceID": of.map_or("", |it| &it.id), "ServiceName": of.map_or("", |it| &it.name),
         "ServiceTags": of.map_or(&[][..], |it| &it.tags), "ModifyIndex": 1,
     })
@@ -107,4 +170,10 @@ fn check(node: &Node, of: Option<&Instance>, id: &str, status: Status, output: &
 
 fn weights(it: &Instance) -> Value {
     json!({"Passing": it.weight, "Warning": it.warning_weight})
+}
+
+fn add_tagged_addresses(json: &mut Value, field: &str, of: &Instance) {
+    for (tag, it) in &of.tagged_addresses {
+        json[field][tag] = json!({"Address": it.address, "Port": it.port});
+    }
 }

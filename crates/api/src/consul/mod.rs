@@ -4,6 +4,8 @@
 
 pub(crate) mod agent;
 pub(crate) mod catalog;
+pub(crate) mod checks;
+pub(crate) mod files;
 mod json;
 mod parameters;
 mod registration;
@@ -14,16 +16,22 @@ use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 
 use crate::app::App;
+use crate::exchange::body::Body;
 use crate::exchange::refusal::Refusal;
 use crate::services::reader::Reader;
+use json::Writer;
 use parameters::{Failure, Parameters};
 
 type Answer = Result<Response, Failure>;
+/// A body, or why it cannot be read. The handler refuses in Consul's form.
+type Sent = Result<Body, Refusal>;
 
 /// A request to one of Consul's routes.
 pub(crate) struct Asked {
     reader: Reader,
     parameters: Parameters,
+    json: Writer,
+    path: String,
     /// The id or the name at the end of the path. It can have slashes.
     last: Option<String>,
 }
@@ -32,11 +40,14 @@ impl FromRequestParts<App> for Asked {
     type Rejection = Failure;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Failure> {
-        parameters::decoded(parts.uri.path())?;
+        let path = parameters::decoded(parts.uri.path())?;
+        let datacenter = app.services()?.datacenter();
         let last = Path::<String>::from_request_parts(parts, app).await;
         Ok(Self {
             reader: Reader::from_request_parts(parts, app).await?,
-            parameters: Parameters::of(&parts.uri)?,
+            parameters: Parameters::of(&parts.uri, &datacenter)?,
+            json: Writer { datacenter },
+            path,
             last: last.ok().map(|it| it.0),
         })
     }
@@ -89,7 +100,7 @@ fn instead_of(path: &str) -> Option<&'static str> {
 
 /// Answers a request for Consul that the table of routes does not have.
 pub(crate) async fn unknown(uri: Uri) -> Response {
-    let none = "dui serves no such route of Consul with this method: docs/services.md lists its routes, and /openapi.json dui's own";
+    let none = "dui serves no such route of Consul with this method: docs/consul.md lists its routes, and /openapi.json dui's own";
     match instead_of(uri.path()) {
         // 404 would tell a client that its key does not exist.
         Some(instead) => (StatusCode::NOT_IMPLEMENTED, instead).into_response(),

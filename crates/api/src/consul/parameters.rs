@@ -6,9 +6,9 @@ use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use dui_services::catalog::parse_duration;
 
-use super::json::DATACENTER;
 use crate::exchange::extract::decode;
 use crate::exchange::refusal::Refusal;
+use crate::indexes::is_index;
 
 /// Traefik names no time.
 const WAIT: Duration = Duration::from_secs(300);
@@ -38,7 +38,7 @@ impl IntoResponse for Failure {
 pub(super) struct Parameters(Vec<(String, String)>);
 
 impl Parameters {
-    pub(super) fn of(uri: &Uri) -> Result<Self, Failure> {
+    pub(super) fn of(uri: &Uri, datacenter: &str) -> Result<Self, Failure> {
         let pairs = uri.query().unwrap_or_default().split('&').map(|pair| {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             Ok((text(name, true)?, text(value, true)?))
@@ -52,8 +52,12 @@ impl Parameters {
                 "dui does not support '{name}': select instances by tag"
             )));
         }
-        if all.given("dc").is_some_and(|it| it != DATACENTER) {
-            let text = format!("No path to datacenter: dui has only {DATACENTER}");
+        if all
+            .given("dc")
+            .is_some_and(|it| !it.eq_ignore_ascii_case(datacenter))
+        {
+            let text =
+                format!("No path to datacenter: dui has only {datacenter}: see --datacenter");
             return Err(Failure(StatusCode::INTERNAL_SERVER_ERROR, text));
         }
         Ok(all)
@@ -94,9 +98,16 @@ impl Parameters {
         let wait =
             wait.ok_or_else(|| Failure::bad("Invalid wait time: use a duration such as 30s"))?;
         let wait = if wait.is_zero() { WAIT } else { wait };
-        let index = self.given("index").map(str::parse).transpose();
-        let index = index.map_err(|_| Failure::bad("Invalid index: use that of X-Consul-Index"))?;
-        Ok(index.map(|index| (index, wait)))
+        // Lua writes a large number with an exponent. Any of ours is exact as a float.
+        let index = self
+            .given("index")
+            .unwrap_or("0")
+            .parse::<f64>()
+            .ok()
+            .filter(|it| *it >= 0.0);
+        let index =
+            index.ok_or_else(|| Failure::bad("Invalid index: use that of X-Consul-Index"))?;
+        Ok(Some((index as u64, wait)).filter(|it| is_index(it.0)))
     }
 }
 

@@ -16,6 +16,7 @@ use axum::response::IntoResponse;
 use dui_client::{Code, Health, HealthCondition, HealthReport, Problem, StoreUse};
 use dui_node::health::Condition;
 
+use crate::access::auth::Principal;
 use crate::access::guard::check_metrics;
 use crate::app::App;
 use crate::exchange::answer::Json;
@@ -23,6 +24,7 @@ use crate::exchange::ask::{ask, ask_within};
 use crate::exchange::openapi::Always;
 use crate::exchange::refusal::Refusal;
 use crate::metrics;
+use crate::services::down;
 
 /// The longest time that a probe waits for the node's main loop. After this time, the probe
 /// reports that the node is stalled.
@@ -81,7 +83,7 @@ pub(crate) async fn ready(State(app): State<App>) -> Answer {
     Err(Refusal::new(Code::NotReady, reasons.join(". ")))
 }
 
-/// What is wrong with this node, and with the voters of its cluster.
+/// What is wrong with this node, with the voters of its cluster, and with services.
 ///
 /// The node asks the voters, and waits at most 1.5 s for them. The status is 200 even if the node
 /// is not ready.
@@ -89,11 +91,20 @@ pub(crate) async fn ready(State(app): State<App>) -> Answer {
     get, path = "/v1/health", operation_id = "getHealth", tag = "members",
     responses((status = 200, body = HealthReport, description = "The conditions, each with its cause and its remedy"), Always)
 )]
-pub(crate) async fn report(State(app): State<App>) -> Result<Json<HealthReport>, Refusal> {
+pub(crate) async fn report(
+    State(app): State<App>,
+    client: Principal,
+) -> Result<Json<HealthReport>, Refusal> {
     let health = ask(app.handle().cluster_health()).await?;
     let mut report = HealthReport::default();
     report.ready = health.ready;
     report.conditions = health.conditions.into_iter().map(condition).collect();
+    if let Some(down) = down::condition(&app, &client) {
+        let faults = report
+            .conditions
+            .partition_point(|it| it.severity != "info");
+        report.conditions.insert(faults, down);
+    }
     report.cluster_version = health.cluster_version;
     report.store = health.store.map(|found| {
         let mut store = StoreUse::default();

@@ -11,7 +11,7 @@ use dui_services::catalog::Listed;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::reader::{Question, Reader, WAIT_MAX, array};
+use super::reader::{Question, Reader, WAIT_MAX, array, indexed};
 use crate::exchange::answer::json_response;
 use crate::exchange::extract::{Query, Segment, switch};
 use crate::exchange::openapi::Always;
@@ -98,9 +98,17 @@ async fn list(reader: &Reader, name: Option<&str>, query: ListQuery) -> Result<R
         *next.lock().unwrap_or_else(PoisonError::into_inner) = paging.cut(&mut all, key);
         all
     };
-    let render = |all: &[Listed]| array(all.iter().map(instance));
+    let render = |all: &[Listed]| indexed(array(all.iter().map(instance)));
     let (instances, index) = reader
-        .answer(Question { name, after }, select, render)
+        .answer(
+            Question {
+                name,
+                after,
+                known_bits: u64::MAX,
+            },
+            select,
+            render,
+        )
         .await?;
     let next = next.into_inner().unwrap_or_else(PoisonError::into_inner);
     let cursor = next.map_or(String::new(), |it| format!(r#","cursor":"{it}""#));
@@ -129,9 +137,10 @@ pub(crate) async fn prometheus(reader: Reader) -> Result<Response, Refusal> {
     let question = Question {
         name: None,
         after: None,
+        known_bits: 0,
     };
     let select = |catalog: &_| reader.instances(catalog, None, |it| it.port != 0);
-    let render = |all: &[Listed]| array(all.iter().map(target));
+    let render = |all: &[Listed]| (array(all.iter().map(target)), 0);
     Ok(json_response(
         reader.answer(question, select, render).await?.0,
     ))

@@ -230,7 +230,11 @@ pub(crate) async fn heartbeat(
     check_instance(&app, &client, &id)?;
     let services = app.services()?;
     let own = services.own(&id)?.instance;
-    let mut checks = own.checks.iter().filter(|it| it.kind == "ttl").peekable();
+    let mut checks = own
+        .checks
+        .iter()
+        .filter(|it| it.kind == "ttl" && !it.is_of_node)
+        .peekable();
     if checks.peek().is_none() {
         let detail = "the instance has no check with a ttl, so it takes no heartbeats";
         return Err(Refusal::new(Code::BadService, detail));

@@ -49,7 +49,12 @@ pub(crate) struct Question<'a> {
     pub(crate) name: Option<&'a str>,
     /// The index that the client has, and how long it waits for another.
     pub(crate) after: Option<(u64, Duration)>,
+    /// The bits of that index that the client knows.
+    pub(crate) known_bits: u64,
 }
+
+/// The text of an answer, and its index.
+pub(crate) type Rendered = (Buffer, u64);
 
 impl FromRequestParts<App> for Reader {
     type Rejection = Refusal;
@@ -87,10 +92,14 @@ impl Reader {
     /// The text of an answer, and its index. `select` runs under the catalog's lock.
     pub(crate) async fn answer<T: Send + 'static>(
         &self,
-        Question { name, after }: Question<'_>,
+        Question {
+            name,
+            after,
+            mut known_bits,
+        }: Question<'_>,
         select: impl Fn(&Catalog) -> Vec<T>,
-        render: impl Fn(&[T]) -> Buffer + Copy + Send + 'static,
-    ) -> Result<(Buffer, u64), Refusal> {
+        render: impl Fn(&[T]) -> Rendered + Clone + Send + 'static,
+    ) -> Result<Rendered, Refusal> {
         if name.is_some() {
             check(&self.app, &self.client, Level::Read, name)?;
         }
@@ -103,19 +112,18 @@ impl Reader {
             let began = Instant::now();
             let (seen, items) = services.read(|catalog| (version(catalog), select(catalog)))?;
             let is_short = items.len() <= ITEMS_INLINE_MAX;
-            let rendered = move || {
-                let text = render(&items);
-                (index_of(&str::from_utf8(&text).unwrap_or_default()), text)
-            };
-            let (index, text) = match is_short {
+            let render = render.clone();
+            let rendered = move || render(&items);
+            let (text, index) = match is_short {
                 true => rendered(),
                 false => self.app.handle().budget().pass(rendered).await,
             };
-            let unchanged = after.filter(|(known, _)| *known == index);
+            let unchanged = after.filter(|(known, _)| (known ^ index) & known_bits == 0);
             let Some((_, end)) = unchanged.filter(|_| self.attempt.may_wait()) else {
                 return Ok((text, index));
             };
             drop(text);
+            (after, known_bits) = (Some((index, end)), u64::MAX);
             let rest = rest.replace(()).map(|()| began.elapsed() * REST);
             let changed = async {
                 if let Some(rest) = rest {
@@ -154,7 +162,13 @@ impl Reader {
     }
 }
 
-/// From 1 to 2^52: Consul's clients take 0 for "none", and JavaScript's numbers must hold it.
+/// An answer whose index depends on its text alone.
+pub(crate) fn indexed(text: Buffer) -> Rendered {
+    let index = index_of(&str::from_utf8(&text).unwrap_or_default());
+    (text, index)
+}
+
+/// From 1 to 2^52, so that JavaScript's numbers hold it.
 pub(crate) fn index_of(it: &impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     it.hash(&mut hasher);

@@ -32,7 +32,7 @@ const WAITING: [(&str, &str, &str); 14] = [
     ),
     ("GET", "/v1/locks/shop%2Ffree?after=0&wait=60s", ""),
     ("GET", "/v1/services/none?index=INDEX", ""),
-    ("GET", "/v1/health/service/none?index=INDEX", ""),
+    ("GET", "/v1/health/service/none?index=RISING", ""),
     (
         "POST",
         "/v1/services:hold",
@@ -117,6 +117,15 @@ async fn all_end_after(change: Option<Vec<AuthChange>>) {
     let empty = answer(nodes[0].router(), request.body(Body::empty()).unwrap()).await;
     let index =
         serde_json::from_slice::<serde_json::Value>(&empty.body).unwrap()["index"].to_string();
+    let request = Request::get("/v1/health/service/none").header("host", "localhost");
+    let request = request.extension(ConnectInfo(SocketAddr::from(([127, 0, 0, 1], 1))));
+    let empty = nodes[0]
+        .router()
+        .oneshot(request.body(Body::empty()).unwrap());
+    let rising = empty.await.unwrap().headers()["x-consul-index"]
+        .to_str()
+        .unwrap()
+        .to_owned();
     let login = users(&leader, &leader).await;
     leader
         .administer(AuthChange::GrantPermission(grant("dui/services")))
@@ -142,7 +151,8 @@ async fn all_end_after(change: Option<Vec<AuthChange>>) {
             .id;
         let path = path
             .replace("HEX", &format!("{lease:x}"))
-            .replace("INDEX", &index);
+            .replace("INDEX", &index)
+            .replace("RISING", &rising);
         let body = body.replace("LEASE", &lease.to_string());
         requests.push(Box::pin(async move {
             let answer = send(node, token, method, &path, body).await;

@@ -89,7 +89,9 @@ fn the_client_and_the_catalog_have_the_same_fields() {
         "name": "a", "port": 1, "id": "b", "address": "c", "tags": ["d"], "meta": {"e": "f"}, "weight": 2,
         "warning_weight": 3, "checks": [{
             "id": "g", "http": "/", "tcp": "", "ttl": "1s", "interval": "2s", "timeout": "3s", "method": "GET",
-            "headers": {"h": "i"}, "status": "warning", "deregister_after": "4s",
+            "headers": {"h": "i"}, "status": "warning", "deregister_after": "4s", "grpc": "/j",
+            "body": "k", "disable_redirects": true, "tls": true, "tls_server_name": "l", "tls_verify": true,
+            "failures_before_warning": 5, "failures_before_critical": 6, "successes_before_passing": 7,
         }],
     });
     assert_eq!(

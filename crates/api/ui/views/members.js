@@ -9,6 +9,7 @@ import {
 import {here} from "../lib/route.js";
 import {cluster, dashboards, isThisNode, nameOf, parts} from "../state/cluster.js";
 import {memberMap} from "./map.js";
+import {instancesOf} from "./services.js";
 
 const STATES = ["failed", "suspect", "alive", "left"];
 
@@ -76,6 +77,7 @@ function details(id, role) {
       ["Tags", tags(member).length > 0 && chips(tags(member))],
     ])),
     card(`Why it is ${member.state}`, null, loaded(why, story)),
+    instancesOf(id),
   ];
 }
 

@@ -50,7 +50,7 @@ function verdict(health) {
   return h("section.card.verdict", {class: tone},
     h("h2", {"aria-live": "polite"}, title),
     health.error && loaded(health, () => null),
-    tone === "good" && note("There is a leader, no member has failed, and no voter reports a problem."),
+    tone === "good" && note("There is a leader, no member or service is down, and no voter reports a problem."),
     issues.map(({severity, title: name, where, cause, remedy}) => h("div.issue", {key: name + where},
       h("h3", {}, badge(severity), name, h("small", {}, where)),
       h("p", {}, cause),

@@ -40,6 +40,23 @@ export function services({query: {name, instance, q = ""}}) {
 }
 
 /**
+ * The card with the instances of one member.
+ * @param {string} id
+ */
+export function instancesOf(id) {
+  /** @type {import("../lib/parts.js").Column<Instance>[]} */
+  const columns = [
+    {title: "Instance", cell: it => h("a", {href: link("services", {name: it.name, instance: keyOf(it)})}, it.id)},
+    {title: "Service", cell: it => it.name},
+    {title: "State", cell: it => badge(stateOf(it))},
+  ];
+  return card("Instances", null, loaded(instances("/v1/services"), all => {
+    const own = all.instances.filter(it => it.node_id === id);
+    return own.length ? table("instances of a member", columns, own, it => ({key: keyOf(it)})) : note("It has none.");
+  }));
+}
+
+/**
  * Follows a list with blocking requests.
  * @param {string} path
  * @returns {Live<{instances: Instance[], index: number}>}

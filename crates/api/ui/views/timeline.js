@@ -1,4 +1,4 @@
-// Timeline: the joins, failures and elections that this node has seen, the newest first.
+// Timeline: the joins, failures, elections and changes of instances that this node has seen, the newest first.
 
 import {h} from "../lib/dom.js";
 import {matches, time} from "../lib/format.js";
@@ -17,6 +17,10 @@ const PHRASES = {
   forgotten: "is forgotten",
   leader: "became the leader",
   no_leader: "There is no leader",
+  instance_passing: "has an instance that passes",
+  instance_warning: "has an instance that warns",
+  instance_critical: "has an instance that is critical",
+  instance_removed: "has removed an instance",
 };
 
 /** @param {number} [newest] Show only so many. */
@@ -34,7 +38,7 @@ export function timeline(newest, filter = "") {
 /** @param {Moment} event */
 function moment({sequence, at, kind, id, name, detail}) {
   const who = id && cluster.members.has(id) ? h("a", {href: link("members", {id})}, name) : name;
-  return h("li", {key: sequence, class: toneOf(kind)},
+  return h("li", {key: sequence, class: toneOf(kind.replace("instance_", ""))},
     h("time", {datetime: at, title: at}, time(at)),
     h("span", {}, who, who && " ", PHRASES[kind] || kind, detail && h("small", {}, detail)));
 }

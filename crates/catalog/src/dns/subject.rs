@@ -1,12 +1,33 @@
 //! Subject: what a DNS name asks for.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::num::NonZeroU16;
+use std::sync::Arc;
 
 use hickory_proto::rr::Name;
 
 const ZONES: [&str; 2] = ["dui", "consul"];
-/// Consul's names can have the datacenter before the zone.
-const DATACENTER: &str = "dc1";
+/// The first label of the name of a zone's server.
+const SERVER: &str = "ns";
+
+/// What a server decides about its zones.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Zones {
+    pub datacenter: Arc<str>,
+    /// The most instances in one answer. Leaving out the others does not count as truncation.
+    pub records_max: Option<NonZeroU16>,
+}
+
+impl Default for Zones {
+    fn default() -> Self {
+        Self {
+            datacenter: "dc1".into(),
+            records_max: None,
+        }
+    }
+}
 
 /// What a name in one of our zones stands for. Its texts are in lower case.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,9 +35,12 @@ const DATACENTER: &str = "dc1";
 pub enum Subject {
     /// The zone itself.
     Zone,
+    /// The name server of the zone. Only the server knows its address.
+    Server,
     /// A name without records, but with names below it. NXDOMAIN would deny those too (RFC 8020).
     Branch,
-    /// The healthy instances of a service, with this tag if there is one.
+    /// The healthy instances of a service, with this tag if there is one. The end of the tag can
+    /// also be the beginning of a name with dots.
     Service(String, Option<String>),
     /// The members with this name.
     Node(String),
@@ -29,7 +53,7 @@ pub enum Subject {
 }
 
 /// The zone of a name, and its subject. `None` for a name of somebody else.
-pub(super) fn of(name: &Name) -> Option<(&'static str, Subject)> {
+pub(super) fn of(name: &Name, datacenter: &str) -> Option<(&'static str, Subject)> {
     let labels: Vec<String> = name
         .iter()
         .map(|it| String::from_utf8_lossy(it).to_ascii_lowercase())
@@ -37,11 +61,16 @@ pub(super) fn of(name: &Name) -> Option<(&'static str, Subject)> {
     let labels: Vec<&str> = labels.iter().map(String::as_str).collect();
     let (last, labels) = labels.split_last()?;
     let zone = ZONES.into_iter().find(|zone| zone == last)?;
-    let subject = match labels.strip_suffix(&[DATACENTER]).unwrap_or(labels) {
+    // Consul's names can have the datacenter before the zone.
+    let inner = labels
+        .split_last()
+        .filter(|(last, _)| last.eq_ignore_ascii_case(datacenter));
+    let subject = match inner.map_or(labels, |(_, inner)| inner) {
         [] if labels.is_empty() => Subject::Zone,
+        [SERVER] => Subject::Server,
         [] | ["service" | "node" | "addr" | "leader"] => Subject::Branch,
-        [protocol, "service"] if protocol.starts_with('_') => Subject::Branch,
-        [name, tag, "service"] if name.starts_with('_') && tag.starts_with('_') => {
+        [protocol, "service"] | [protocol] if protocol.starts_with('_') => Subject::Branch,
+        [name, tag, "service"] | [name, tag] if name.starts_with('_') && tag.starts_with('_') => {
             let tag = Some(&tag[1..]).filter(|tag| !matches!(*tag, "tcp" | "udp"));
             Subject::Service(name[1..].into(), tag.map(Into::into))
         }
@@ -54,6 +83,11 @@ pub(super) fn of(name: &Name) -> Option<(&'static str, Subject)> {
         _ => Subject::Unknown,
     };
     Some((zone, subject))
+}
+
+/// The name whose subject is [`Subject::Server`].
+pub(super) fn server_of(zone: &str) -> Option<Name> {
+    Name::from_labels([SERVER.as_bytes(), zone.as_bytes()]).ok()
 }
 
 /// The name whose subject is this address.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use dui_catalog::dns::{Endpoint, Finding, Request, Transport};
+use dui_catalog::dns::{Endpoint, Finding, Request, Subject, Transport, Zones};
 use dui_sim::Dice;
 use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::{Name, Record, RecordType};
@@ -18,8 +18,22 @@ fn query(name: &str, kind: RecordType, edns_bytes: Option<u16>) -> Message {
 }
 
 fn reply(site: &Site, query: &[u8], transport: Transport, seed: u64) -> Option<Vec<u8>> {
-    match Request::decode(query, transport) {
-        Ok(request) => request.answer(request.subject().find(site.agents[0].catalog()), seed),
+    reply_of(&Zones::default(), site, query, (transport, seed))
+}
+
+fn reply_of(
+    zones: &Zones,
+    site: &Site,
+    query: &[u8],
+    (transport, seed): (Transport, u64),
+) -> Option<Vec<u8>> {
+    let catalog = site.agents[0].catalog();
+    let find = |subject: &Subject| match subject {
+        Subject::Server => Subject::Node("ann".into()).find(catalog),
+        _ => subject.find(catalog),
+    };
+    match Request::decode_for(zones, query, transport) {
+        Ok(request) => request.answer_with(find(request.subject()), seed, &find),
         Err(refusal) => refusal,
     }
 }
@@ -54,6 +68,9 @@ fn site() -> Site {
         0,
         json!({"name": "db", "port": 5432, "address": "db.example"}),
     );
+    site.register(0, json!({"name": "go.micro.srv.Greeter", "tags": ["v1"]}));
+    site.register(1, json!({"name": "greeter", "tags": ["go.micro.srv"]}));
+    site.register(0, json!({"name": "old.down"}));
     site
 }
 
@@ -79,7 +96,12 @@ fn each_form_of_a_name_has_its_records() {
         ("BO.lan.node.dui.", A, "10.0.0.1"),
         ("7f000009.addr.dc1.consul.", A, "127.0.0.9"),
         (&format!("{six}.dui."), AAAA, "fd00::1"),
-        ("dui.", SOA, "dui. dui. 1 3600 600 86400 0"),
+        ("_web._tcp.consul.", SRV, &all.replace(".dui.", ".consul.")),
+        ("go.micro.srv.greeter.service.dui.", A, "10.0.0.0"),
+        ("v1.go.micro.srv.greeter.service.dui.", A, "10.0.0.0"),
+        ("dui.", RecordType::NS, "ns.dui."),
+        ("ns.consul.", A, "10.0.0.0"),
+        ("dui.", SOA, "ns.dui. dui. 1 3600 600 86400 0"),
     ] {
         let answer = ask(&site, &query(name, kind, None));
         assert_eq!(texts(&answer.answers), records, "{name}");
@@ -100,7 +122,13 @@ fn a_missing_name_differs_from_a_missing_type_and_neither_is_cached() {
     use ResponseCode::{NXDomain, NoError, Refused};
     let site = site();
     for (name, code) in [
-        ("down.service.dui.", NXDomain),
+        ("down.service.dui.", NoError),
+        ("v2.down.service.dui.", NXDomain),
+        ("2.web.service.dui.", NoError),
+        ("srv.greeter.service.dui.", NoError),
+        ("rv.greeter.service.dui.", NXDomain),
+        ("lan.node.dui.", NoError),
+        ("_tcp.consul.", NoError),
         ("none.web.service.dui.", NXDomain),
         ("cy.node.dui.", NXDomain),
         ("xyz.addr.dui.", NXDomain),
@@ -162,6 +190,65 @@ fn instances_with_host_names_take_turns_as_the_one_cname() {
         |seed| Message::from_vec(&reply(&site, &query, Transport::Udp, seed).unwrap()).unwrap();
     let all: BTreeSet<String> = (0..20).map(|seed| texts(&answer(seed).answers)).collect();
     assert_eq!(Vec::from_iter(all), ["db.example.", "db2.example."]);
+}
+
+#[test]
+fn a_name_in_our_zones_comes_with_its_records_and_a_circle_ends() {
+    let mut site = site();
+    for (name, address) in [
+        ("a", "b.service.consul"),
+        ("b", "bo.lan.node.dui."),
+        ("c", "d.service.dui"),
+        ("d", "c.service.dui"),
+    ] {
+        site.register(0, json!({"name": name, "port": 1, "address": address}));
+    }
+    let chain = |name| {
+        Vec::from_iter(
+            ask(&site, &query(name, RecordType::A, None))
+                .answers
+                .iter()
+                .map(|it| format!("{} {}", it.name, it.data)),
+        )
+    };
+    assert_eq!(
+        chain("a.service.dui."),
+        [
+            "a.service.dui. b.service.consul.",
+            "b.service.consul. bo.lan.node.dui.",
+            "bo.lan.node.dui. 10.0.0.1"
+        ]
+    );
+    assert_eq!(chain("c.service.dui.").len(), 2);
+    for (name, kind, address) in [
+        ("b.service.dui.", RecordType::SRV, "10.0.0.1"),
+        ("dui.", RecordType::NS, "10.0.0.0"),
+    ] {
+        assert_eq!(
+            texts(&ask(&site, &query(name, kind, None)).additionals),
+            address
+        );
+    }
+}
+
+#[test]
+fn a_limit_on_records_truncates_nothing_and_a_datacenter_has_its_name() {
+    let (site, mut zones) = (site(), Zones::default());
+    (zones.datacenter, zones.records_max) = ("eu".into(), 1.try_into().ok());
+    let query = query("web.service.EU.consul.", RecordType::SRV, None)
+        .to_vec()
+        .unwrap();
+    let answers = (0..20).map(|seed| {
+        let answer =
+            Message::from_vec(&reply_of(&zones, &site, &query, (Transport::Udp, seed)).unwrap())
+                .unwrap();
+        assert_eq!(
+            (answer.answers.len(), answer.metadata.truncation),
+            (1, false)
+        );
+        texts(&answer.answers)
+    });
+    assert_eq!(answers.collect::<BTreeSet<_>>().len(), 3);
 }
 
 #[test]

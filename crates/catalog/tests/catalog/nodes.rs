@@ -27,8 +27,13 @@ fn the_catalog_tells_that_an_entry_has_arrived_before_its_owner() {
 fn a_node_that_is_down_serves_only_as_the_last_resort_and_only_for_30_seconds() {
     let mut site = site(&["ann", "bo", "cy"]);
     site.set_state(1, MemberState::Suspect);
+    assert_eq!(site.why("web"), ["its node is suspect", ""]);
+    assert_eq!(site.healthy("web"), ["web@cy"]);
+    site.set_state(2, MemberState::Suspect);
     assert_eq!(site.healthy("web"), ["web@bo", "web@cy"]);
     site.set_state(1, MemberState::Failed);
+    assert_eq!(site.healthy("web"), ["web@cy"]);
+    site.set_state(2, MemberState::Alive);
     assert_eq!(site.why("web"), ["its node has failed", ""]);
     site.pass(10_000);
     site.set_state(2, MemberState::Left);
@@ -90,7 +95,6 @@ fn the_version_of_a_service_changes_only_with_it_and_its_nodes() {
     let version = |site: &Site| site.agents[0].catalog().version_of("Web");
     let first = version(&site);
     site.register(1, json!({"name": "db"}));
-    site.set_state(1, MemberState::Suspect);
     site.set_state(0, MemberState::Failed);
     assert_eq!(version(&site), first);
     site.set_state(1, MemberState::Failed);

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use dui_catalog::{Agent, ENTRY_LIFE, Instance, Origin, PREFIX, Saved, Status};
-use dui_core::{Acks, EntryKey, Event, Mono, NodeId, Write};
+use dui_core::{Acks, EntryKey, Event, MemberState, Mono, NodeId, Write};
 use dui_sim::{Dice, Town, ms, secs};
 use serde_json::json;
 
@@ -22,6 +22,8 @@ enum Mistake {
     Undeleted,
     /// A node does not notice that a member has failed.
     MissedFailure,
+    /// A node takes a suspect member for one that has long been down.
+    SuspectIsGone,
 }
 
 struct Run {
@@ -34,6 +36,18 @@ struct Run {
 }
 
 impl Run {
+    fn new(seed: u64, mistake: Option<Mistake>) -> Self {
+        let mut run = Self {
+            town: Town::of(seed, NAMES),
+            dice: Dice::new(seed),
+            agents: BTreeMap::new(),
+            saved: BTreeMap::new(),
+            mistake,
+        };
+        NAMES.into_iter().for_each(|name| run.start_agent(name));
+        run
+    }
+
     fn start_agent(&mut self, name: &'static str) {
         let mut agent = Agent::new(self.town.id(name));
         let saved = self.saved.remove(name).unwrap_or_default();
@@ -60,7 +74,13 @@ impl Run {
                     .events(name)
                     .iter()
                     .filter(|it| it.0 >= since)
-                    .map(|it| it.1.clone());
+                    .map(|it| match (self.mistake, it.1.clone()) {
+                        (Some(Mistake::SuspectIsGone), Event::MemberSuspect(mut member)) => {
+                            (member.state, member.since_ms) = (MemberState::Failed, 0);
+                            Event::MemberFailed(member)
+                        }
+                        (_, event) => event,
+                    });
                 let is_missed = |event: &Event| match (self.mistake, event) {
                     (Some(Mistake::Unrepaired), Event::SharedChanged { entry, .. }) => {
                         entry.value() == FORGED && entry.key().starts_with(&own)
@@ -200,14 +220,7 @@ impl Run {
 
 /// The node that is wrong at the end, if there is one.
 fn run(seed: u64, mistake: Option<Mistake>) -> Option<String> {
-    let mut run = Run {
-        town: Town::of(seed, NAMES),
-        dice: Dice::new(seed),
-        agents: BTreeMap::new(),
-        saved: BTreeMap::new(),
-        mistake,
-    };
-    NAMES.into_iter().for_each(|name| run.start_agent(name));
+    let mut run = Run::new(seed, mistake);
     for _ in 0..30 {
         (0..8).for_each(|_| run.change());
         let steps = run.dice.below(30);
@@ -234,8 +247,63 @@ fn after_any_faults_all_catalogs_are_equal_to_what_the_owners_hold() {
     }
 }
 
+/// Each node has a service of its own, and an instance of `web`. One after the other is paused.
+/// Returns whether a service was ever empty, and whether `web` ever lacked an instance.
+fn with_loss_and_pauses(seed: u64, mistake: Option<Mistake>) -> (bool, bool) {
+    let mut run = Run::new(seed, mistake);
+    for (name, (agent, _)) in &mut run.agents {
+        for it in [*name, "web"] {
+            let it = definition(json!({"name": it}));
+            agent
+                .owner
+                .register(Mono::ZERO, it, Origin::Client)
+                .unwrap();
+        }
+    }
+    run.pass(100);
+    run.town.lose_percent(5);
+    let (mut was_empty, mut was_short) = (false, false);
+    for name in NAMES {
+        run.town.stop(name);
+        for step in 0..100 {
+            if step == 30 {
+                run.town.resume(name);
+            }
+            run.pass(1);
+            for (agent, _) in run.agents.values() {
+                let healthy = |name| {
+                    agent
+                        .catalog()
+                        .look_up(name, |_| true)
+                        .iter()
+                        .filter(|it| it.is_healthy())
+                        .count()
+                };
+                was_empty |= NAMES
+                    .into_iter()
+                    .chain(["web"])
+                    .any(|name| healthy(name) == 0);
+                was_short |= healthy("web") < NAMES.len();
+            }
+        }
+    }
+    (was_empty, was_short)
+}
+
+#[test]
+fn with_lost_packets_and_pauses_suspects_are_left_out_but_no_service_becomes_empty() {
+    for seed in 0..10 {
+        assert_eq!(
+            with_loss_and_pauses(seed, None),
+            (false, true),
+            "seed {seed}"
+        );
+    }
+}
+
 #[test]
 fn each_mistake_is_found() {
+    assert!(with_loss_and_pauses(0, Some(Mistake::SuspectIsGone)).0);
     for mistake in [
         Mistake::Unrepaired,
         Mistake::Undeleted,

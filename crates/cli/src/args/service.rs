@@ -21,7 +21,7 @@ pub(crate) enum ServiceCommand {
     ///
     /// The instance is listed when the port accepts connections, and is removed as soon as the
     /// command ends. On SIGTERM, the instance is removed first, and the command is stopped after
-    /// --drain. The exit code is that of the command.
+    /// --drain. SIGHUP, SIGUSR1 and SIGUSR2 are passed on. The exit code is that of the command.
     Run(RunArgs),
     /// Registers an instance at the node, or replaces the one with the same id.
     Register(RegisterArgs),
@@ -35,10 +35,10 @@ pub(crate) enum ServiceCommand {
 
 /// What is registered.
 #[derive(Debug, Args)]
-#[command(group(ArgGroup::new("runs").args(["http", "tcp"]).multiple(true)))]
-#[command(group(ArgGroup::new("check").args(["http", "tcp", "ttl"]).multiple(true)))]
+#[command(group(ArgGroup::new("runs").args(["http", "tcp", "grpc"]).multiple(true)))]
+#[command(group(ArgGroup::new("check").args(["http", "tcp", "grpc", "ttl"]).multiple(true)))]
 pub(crate) struct InstanceArgs {
-    /// Name of the service: a DNS label, such as web.
+    /// Name of the service: letters, digits and -_.: such as web.
     pub(crate) name: String,
     /// Port of the instance.
     #[arg(long)]
@@ -64,6 +64,9 @@ pub(crate) struct InstanceArgs {
     /// Checks that the instance accepts connections, or that this address does.
     #[arg(long, value_name = "HOST:PORT", num_args = 0..=1, require_equals = true, default_missing_value = "")]
     pub(crate) tcp: Option<String>,
+    /// Asks the instance by gRPC's health protocol, or this address. /SERVICE can follow.
+    #[arg(long, value_name = "HOST:PORT", num_args = 0..=1, require_equals = true, default_missing_value = "")]
+    pub(crate) grpc: Option<String>,
     /// Expects "dui service heartbeat" within this time, again and again.
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     pub(crate) ttl: Option<Duration>,
@@ -73,6 +76,9 @@ pub(crate) struct InstanceArgs {
     /// Longest time of one check [default: 5s].
     #[arg(long, value_name = "DURATION", requires = "runs", value_parser = duration)]
     pub(crate) timeout: Option<Duration>,
+    /// Runs in a row that must fail before a check is critical [default: 1].
+    #[arg(long, value_name = "N", requires = "runs")]
+    pub(crate) failures_before_critical: Option<u16>,
     #[command(flatten)]
     pub(crate) ask: Ask,
 }

@@ -26,8 +26,8 @@ pub(crate) async fn timeline(args: TimelineArgs) -> Result<(), Failure> {
 
 fn paint(kind: &str) -> Paint {
     match kind {
-        "suspect" => Paint::Doubtful,
-        "failed" | "no_leader" => Paint::Bad,
+        "suspect" | "instance_warning" => Paint::Doubtful,
+        "failed" | "no_leader" | "instance_critical" => Paint::Bad,
         _ => Paint::Plain,
     }
 }

@@ -67,15 +67,17 @@ fn registration(args: &InstanceArgs, deregister_after: Option<Duration>) -> Regi
     let text = |duration: Option<Duration>| duration.map(|it| format!("{it:?}"));
     let mut base = ServiceCheck::default();
     base.deregister_after = text(deregister_after);
-    let [mut http, mut tcp, mut ttl] = [(); 3].map(|()| base.clone());
+    let [mut http, mut tcp, mut grpc, mut ttl] = [(); 4].map(|()| base.clone());
     (http.http, tcp.tcp, ttl.ttl) = (args.http.clone(), args.tcp.clone(), text(args.ttl));
+    grpc.grpc = args.grpc.clone();
     let mut it = Registration::new(&args.name, args.port.unwrap_or(0));
-    it.checks = [http, tcp, ttl]
+    it.checks = [http, tcp, grpc, ttl]
         .into_iter()
         .filter(|check| *check != base)
         .collect();
     for check in it.checks.iter_mut().filter(|check| check.ttl.is_none()) {
         (check.interval, check.timeout) = (text(args.interval), text(args.timeout));
+        check.failures_before_critical = args.failures_before_critical;
     }
     (it.id, it.address, it.weight) = (args.id.clone(), args.host.clone(), args.weight);
     (it.tags, it.meta) = (args.tag.clone(), args.meta.iter().cloned().collect());

@@ -29,6 +29,7 @@ pub(crate) async fn open_dns(settings: &Settings) -> Result<Option<Dns>, String>
     })?;
     Ok(Some(
         dns.with_rate(settings.dns_rate.value)
+            .with_records_max(settings.dns_records.value.and_then(|it| it.try_into().ok()))
             .with_token(token.map(|it| it.to_string())),
     ))
 }
@@ -44,6 +45,7 @@ pub(crate) async fn start(
     options.instances = instances;
     options.targets.subnets = settings.check_subnets.value.clone();
     options.targets.own_ports = own_ports;
+    options.datacenter = Some(settings.datacenter.value.0.clone());
     options.run_command = Some(run_command);
     Services::start(node, options)
         .await

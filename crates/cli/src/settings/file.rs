@@ -251,7 +251,7 @@ mod tests {
         );
         for (more, why) in [
             (web, "has the id 'web-80' too"),
-            ("[[service]]\nname = 'a.b'", "no DNS label"),
+            ("[[service]]\nname = 'a/b'", "no name of a service"),
             (
                 "[[service]]\nname = 'a'\nrole = 'worker'",
                 "unknown field `role`",

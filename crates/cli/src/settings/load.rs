@@ -122,7 +122,7 @@ pub(crate) struct Loaded {
     pub(super) raw: Raw,
     /// The cluster keys from `DUI_KEY`. `None` if the flag `--key-file` is set.
     pub(crate) key: Option<Zeroizing<String>>,
-    /// The instances of services in the settings file.
+    /// The instances of services in the settings file and in `--consul-dir`.
     pub(crate) instances: Vec<Definition>,
     /// Variables that look like settings but are unknown, each with a remedy.
     pub(crate) unknown: Vec<(String, String)>,
@@ -196,6 +196,10 @@ pub(crate) fn load(
     let raw = Raw(winners);
     let settings = Settings::parse(&raw)?;
     check_together(&settings)?;
+    if let Some(dir) = &settings.consul_dir.value {
+        super::consul_dir::read(dir, &mut instances)
+            .map_err(|why| vec![format!("consul-dir: {why}")])?;
+    }
     let key = match (&settings.key_file.source, variable("DUI_KEY")) {
         (Source::Flag, _) => None,
         (Source::Environment(_), Some(_)) => {

@@ -6,6 +6,7 @@
 //! all use this table, so they always agree. [`mod@load`] decides which source of a setting is
 //! used: the flag, the variable, the file, or the default.
 
+mod consul_dir;
 mod etcd;
 mod file;
 mod hint;

@@ -45,11 +45,15 @@ fn instance(table: &DeValue<'_>, earlier: &[Definition]) -> Result<Definition, S
     {
         return Err("an instance stays while it is in this file: remove deregister_after".into());
     }
-    // PID 1 reaps every child, so the exit codes would be lost.
+    check_commands(&it).map(|()| it)
+}
+
+/// PID 1 reaps every child, so the exit codes would be lost.
+pub(super) fn check_commands(it: &Definition) -> Result<(), String> {
     if std::process::id() == 1 && it.checks.iter().any(|check| check.command.is_some()) {
         return Err("a node that checks by a command cannot be the first process of a container: use docker run --init".into());
     }
-    Ok(it)
+    Ok(())
 }
 
 fn json(value: &DeValue<'_>) -> Json {
@@ -64,6 +68,28 @@ fn json(value: &DeValue<'_>) -> Json {
             .iter()
             .map(|(key, it)| (key.get_ref().as_ref(), json(it.get_ref())))
             .collect(),
+    }
+}
+
+/// The name of a datacenter, in lower case.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Datacenter(pub(crate) String);
+
+impl Value for Datacenter {
+    const EXPECTED: &'static str = "a DNS label such as eu-west";
+
+    fn parse(text: &str) -> Result<Self, String> {
+        let name = text.to_ascii_lowercase();
+        let fits = |it: char| it.is_ascii_alphanumeric() || matches!(it, '-' | '_');
+        if !(1..=63).contains(&name.len()) || !name.chars().all(fits) || name.starts_with('_') {
+            return Err(format!("expected {}, got '{text}'", Self::EXPECTED));
+        }
+        match name.as_str() {
+            "service" | "node" | "addr" | "leader" | "ns" => Err(format!(
+                "'{text}' has another meaning in DNS: choose another name"
+            )),
+            _ => Ok(Self(name)),
+        }
     }
 }
 

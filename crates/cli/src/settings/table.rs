@@ -11,6 +11,7 @@ use dui_node::kv::Level;
 use dui_services::catalog::Subnet;
 
 use super::etcd::{ClientUrl, Interval, MinVersion, RequestBytes, TxnOps};
+use super::service::Datacenter;
 use super::source::{Raw, Sourced};
 use super::value::{
     AdvertiseAddress, Ahead, AlarmClears, BindAddress, Compaction, Discovery, Expected, Life,
@@ -142,9 +143,17 @@ settings! {
     "dns-rate" dns_rate: NonZeroU32 = "5000", "N",
         "Maximum number of DNS answers per second by UDP to one remote address. Beyond it, the \
          client is told to use TCP.";
+    "dns-records" dns_records: Option<NonZeroU32> = "", "N",
+        "Maximum number of instances in a DNS answer, chosen at random. Without it, an answer has \
+         all that fit, and tells the client if there are more.";
     "dns-token-file" dns_token_file: Option<PathBuf> = "", "FILE",
         "File with the token with which DNS asks the managers for the leaders of elections. A \
          worker needs it if the managers serve no worker without a token.";
+    "datacenter" datacenter: Datacenter = "dc1", "NAME",
+        "What Consul's routes and DNS call this cluster. Use the same name on all nodes.";
+    "consul-dir" consul_dir: Option<PathBuf> = "", "DIR",
+        "Directory with Consul's JSON files of services and checks, such as /etc/consul.d. SIGHUP \
+         reads it again.";
     "check-subnets" check_subnets: Vec<Subnet> = "", "LIST",
         "Subnets that the checks of registered instances may reach, besides the addresses of this \
          host. To set several, repeat the flag or separate them with commas.";

@@ -1,9 +1,11 @@
 //! Child: runs one node of `dui up` as a child process, and reports the events of that node.
 
+use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Stdio;
 use std::time::Duration;
 
 use dui_client::{Client, Leader, Member, WatchFilter};
+use dui_services::Dns;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde::Deserialize;
@@ -30,6 +32,7 @@ pub(super) struct Ready {
     pub(super) name: String,
     /// The base URL of the node's API.
     pub(super) client: String,
+    pub(super) dns: Option<SocketAddr>,
     api: Option<Client>,
 }
 
@@ -51,6 +54,7 @@ struct Line {
     event: String,
     member: Option<String>,
     client: Option<String>,
+    dns: Option<SocketAddr>,
     reason: Option<String>,
 }
 
@@ -69,6 +73,7 @@ impl Child {
         command
             .args(["run", "--cluster", cluster, "--log-format", "json"])
             .args(["--parent", &std::process::id().to_string()])
+            .args(["--dns-port", &dns_port(index).to_string()])
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::piped())
@@ -125,6 +130,13 @@ impl Child {
     }
 }
 
+/// The first node gets the port that the recipes for resolvers name, if that is free.
+fn dns_port(index: usize) -> u16 {
+    const USUAL: u16 = 8600;
+    let is_free = || Dns::bind((Ipv4Addr::LOCALHOST, USUAL).into()).is_ok();
+    if index == 0 && is_free() { USUAL } else { 0 }
+}
+
 /// Reads the log of the node until EOF.
 async fn listen(index: usize, stderr: ChildStderr, report: &mpsc::Sender<Event>) {
     let mut lines = BufReader::new(stderr).lines();
@@ -134,6 +146,7 @@ async fn listen(index: usize, stderr: ChildStderr, report: &mpsc::Sender<Event>)
                 event,
                 member: Some(name),
                 client: Some(address),
+                dns,
                 ..
             }) if event == "ready" => {
                 let client = format!("http://{address}");
@@ -143,7 +156,12 @@ async fn listen(index: usize, stderr: ChildStderr, report: &mpsc::Sender<Event>)
                 }
                 Event::Ready {
                     index,
-                    ready: Box::new(Ready { name, client, api }),
+                    ready: Box::new(Ready {
+                        name,
+                        client,
+                        dns,
+                        api,
+                    }),
                 }
             }
             Ok(line) if line.level != "error" => continue,

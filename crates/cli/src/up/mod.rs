@@ -190,6 +190,14 @@ impl Cluster {
         if let Some(ready) = ask.and_then(|child| child.ready.as_ref()) {
             add(format!("open   {}/ui/  # the dashboard", ready.client));
             add(format!("ask    {dui} members --addr {}", ready.client));
+            if let Some(dns) = ready.dns {
+                add(format!(
+                    "dns    dig @{} -p {} {}.node.dui",
+                    dns.ip(),
+                    dns.port(),
+                    ready.name
+                ));
+            }
         }
         if let Some((child, ready)) = kill.and_then(|child| Some((child, child.ready.as_ref()?))) {
             add(format!("leave  {dui} leave --addr {}", ready.client));
