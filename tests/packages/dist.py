@@ -16,6 +16,7 @@ SHARED = [
     "fish/vendor_completions.d/dui.fish",
     "doc/dui/LICENSE",
     "doc/dui/NOTICES",
+    "doc/dui/examples/resolved.conf",
 ]
 
 
