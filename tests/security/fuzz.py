@@ -14,7 +14,7 @@ import subprocess
 
 from tests.harness import lab, verdict
 
-TARGETS = ("codec", "peer", "http", "authority", "files", "readback", "snapshot")
+TARGETS = ("codec", "peer", "http", "authority", "files", "readback", "snapshot", "dns")
 LEAST_S = 600
 LEAST_REQUESTS = 1_000_000
 # The target `http` continues until it has enough requests, or has run for this long in all.
