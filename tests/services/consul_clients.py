@@ -120,16 +120,16 @@ def reach(look, wanted):
 
 
 class Scene:
-    def __init__(self, show, py_consul):
+    def __init__(self, show, py_consul, has_tokens):
         self.show, self.py_consul = show, py_consul
-        self.cluster = programs.Cluster(show, workers=3)
+        self.cluster = programs.Cluster(show, 3, has_tokens)
         self.front, self.steady, self.mortal = self.cluster.live[-3:]
         self.consul, self.dns = self.front.ready["consul"], self.front.ready["dns"]
         self.when, self.steps = "with managers", 0
         programs.traefik(show, self.consul)
         programs.haproxy(show, self.dns)
-        programs.nginx(show, self.dns)
-        programs.prometheus(show, self.consul, f"http://{self.front.client}/v1/services:prometheus")
+        programs.nginx(show, self.dns, self.consul)
+        programs.prometheus(show, self.consul, f"http://{self.front.client}/v1/services:prometheus", self.cluster.token)
         # The first instance keeps the service from becoming empty, which would bring back those of dead nodes.
         self.anchor = Backend.in_thread(self.steady.bind, WEB_PORT)
         self.cluster.register(self.steady, "web", self.anchor, "--id", "web")
@@ -152,7 +152,7 @@ class Scene:
 
     def client(self, place):
         ip, port = place.split(":")
-        return self.py_consul.Consul(ip, int(port))
+        return self.py_consul.Consul(ip, int(port), token=self.cluster.token)
 
     def judge(self, what, look, wanted, took):
         """The program must have reached `wanted`, and must still be there."""
@@ -278,19 +278,35 @@ class Scene:
         self.expect("`consul services deregister` removes the service", lambda: (services(), in_dns()),
                     ({"web": ""}, set()))
 
+    def change_for_lua(self):
+        """No change but the first and the last one alters the text of `catalog/services`."""
+        def seen():
+            return {it["Service"]["Port"] for it in json.loads(nodes.ask(programs.NGINX, "GET", "/lua")[1])}
+
+        ports, followed = set(), 0
+        for port in [*range(1, 11)] * 2:
+            ports ^= {port}
+            path = "register" if port in ports else f"deregister/c{port}"
+            self.steady.put(f"/v1/agent/service/{path}", json.dumps({"Name": "crowd", "ID": f"c{port}", "Port": port}))
+            followed += reach(seen, ports) is not None
+        self.show.must(followed == 20, f"{self.when}: nginx with Lua follows {followed} of 20 changes")
+
     def play(self, mortal, subnet):
         self.members_are_right()
+        self.change_for_lua()
         self.write_with_py_consul()
         self.write_with_the_command()
         self.change_instances(mortal, subnet)
 
 
-def main(show):
+def main(show, has_tokens):
     programs.install("traefik", "prometheus", "consul", "haproxy", "nginx", "dig")
+    if not programs.LUA_MODULE.exists():
+        raise lab.CannotRun("nginx has no Lua: apt-get install libnginx-mod-http-lua")
     py_consul = programs.py_consul()
     show.binary = lab.binary()
     lab.enter_namespace()
-    scene = Scene(show, py_consul)
+    scene = Scene(show, py_consul, has_tokens)
     managers = scene.cluster.live[:len(programs.MANAGERS)]
     leader = next(node for node in managers if node.id == scene.cluster.leader()["id"])
     scene.play(leader, "127.0.2")
@@ -303,10 +319,13 @@ def main(show):
 
 
 if __name__ == "__main__":
-    argparse.ArgumentParser(description=__doc__).parse_args()
-    verdict.run("consul-clients", main, namespace=False, limits=[
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--open", action="store_true", help="the nodes demand no tokens")
+    has_tokens = not parser.parse_args().open
+    verdict.run("consul-clients", lambda show: main(show, has_tokens), namespace=False, limits=[
         "Traefik, Prometheus, HAProxy, nginx, py-consul, the consul command and dig follow a registration, a changed "
         f"port or address, a failed check and a dead node within {FOLLOW_S} s",
         "py-consul and the consul command register instances, put them into maintenance and deregister them",
+        "nginx with Lua follows 20 changes by a rising index",
         "all of this also holds while all managers are down",
     ])

@@ -7,13 +7,16 @@ a backend only if dui says so.
 import fcntl
 import importlib
 import json
+import os
+import pathlib
 import shutil
 import sys
 
 from tests.harness import lab, net, verdict
 
-CONDA = {"consul": "1.7", "prometheus": "2.34", "traefik": "3.7"}
+CONDA = {"consul": "1.7", "coredns": "1.8", "nomad": "1.11", "prometheus": "2.34", "traefik": "3.7", "vault": "2.0"}
 DEBIAN = {"dig": "bind9-dnsutils", "haproxy": "haproxy", "nginx": "nginx"}
+LUA_MODULE = pathlib.Path("/usr/lib/nginx/modules/ngx_http_lua_module.so")
 PY_CONSUL = "py-consul==1.8.0"
 MANAGERS = ("127.0.1.1", "127.0.1.2", "127.0.1.3")
 TRAEFIK, HAPROXY, NGINX, PROMETHEUS = (f"127.0.0.1:{port}" for port in (9001, 9002, 9003, 9004))
@@ -29,28 +32,28 @@ def install(*names):
             lab.need(name, f"apt-get install {DEBIAN[name]} (no daemon needs to run)")
             verdict.peer(name, "sh", "-c", f"{name} -v 2>&1")
         else:
-            fetch_from_conda()
+            fetch_from_conda(name)
             # This build of Prometheus does not know its version.
-            package = json.loads(next(conda_prefix().glob(f"conda-meta/{name}-*.json")).read_text())
+            package = json.loads(next(conda_prefix(name).glob(f"conda-meta/{name}-*.json")).read_text())
             verdict.peer(name, "echo", name, package["version"])
 
 
 def path(name):
-    return shutil.which(name) if name in DEBIAN else conda_prefix() / "bin" / name
+    return shutil.which(name) if name in DEBIAN else conda_prefix(name) / "bin" / name
 
 
-def conda_prefix():
-    return lab.target().resolve() / "services"
+def conda_prefix(name):
+    return lab.target().resolve() / "services" / name
 
 
-def fetch_from_conda():
+def fetch_from_conda(name):
     # Several tests may start at once.
     with open(lab.out() / "services.lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        if not all(path(name).exists() for name in CONDA):
+        if not path(name).exists():
             lab.need("micromamba", "install it: https://mamba.readthedocs.io")
-            net.sh("micromamba", "create", "--quiet", "--yes", "--prefix", conda_prefix(), "--channel", "conda-forge",
-                   *map("=".join, CONDA.items()))
+            net.sh("micromamba", "create", "--quiet", "--yes", "--prefix", conda_prefix(name), "--override-channels",
+                   "--channel", "conda-forge", f"{name}={CONDA[name]}")
 
 
 def py_consul():
@@ -65,10 +68,19 @@ def py_consul():
 
 
 class Cluster(lab.Cluster):
-    """Three managers, and workers. The programs ask the first worker, `front`, at Consul's ports."""
+    """Three managers, and workers. The programs ask the first worker, `front`, at Consul's ports.
 
-    def __init__(self, show, workers):
+    With tokens, the programs that are started afterwards find theirs in the environment.
+    """
+
+    def __init__(self, show, workers, has_tokens=False):
         super().__init__(show, key=show.key_file(), data=True)
+        self.flags, self.login, self.token = [], [], ""
+        if has_tokens:
+            file, clients = show.tokens()
+            self.flags, self.login = ["--token-file", file], ["--token-file", clients["write"]]
+            self.token = clients["write"].read_text().strip()
+        os.environ.update(CONSUL_HTTP_TOKEN=self.token, CHECKPOINT_DISABLE="1")
         for _ in range(len(MANAGERS) + workers):
             self.start_slot(len(self.all))
         self.wait_all_see_all(START_S)
@@ -83,17 +95,19 @@ class Cluster(lab.Cluster):
         return next(node for node in reversed(self.all) if node.slot == slot)
 
     def start_slot(self, slot):
-        flags = ["--discovery", "none", "--join", ",".join(MANAGERS)]
+        flags = ["--discovery", "none", "--join", ",".join(MANAGERS), *self.flags]
         if slot < len(MANAGERS):
             flags += ["--expect", len(MANAGERS)]
         elif slot == len(MANAGERS):
             flags += ["--consul-port", 8500, "--dns-port", 8600]
-        return self.start(*flags, slot=slot, bind=f"127.0.1.{slot + 1}",
+        node = self.start(*flags, slot=slot, bind=f"127.0.1.{slot + 1}",
                           role="manager" if slot < len(MANAGERS) else "worker")
+        node.headers = {"X-Consul-Token": self.token}
+        return node
 
     def register(self, node, name, backend, *flags):
         net.sh(self.show.binary, "service", "register", name, "--addr", node.client, "--port", backend.port,
-               *(() if backend.ip == node.bind else ("--address", backend.ip)), *flags)
+               *(() if backend.ip == node.bind else ("--address", backend.ip)), *self.login, *flags)
 
 
 def spawn(show, name, *arguments):
@@ -136,9 +150,13 @@ listen web
 """))
 
 
-def nginx(show, dns):
+def nginx(show, dns, consul):
+    """It also follows the service `crowd` in Lua as APISIX does, and takes only an answer with a greater index."""
     temporary = "".join(f"{kind}_temp_path {kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
     spawn(show, "nginx", "-p", show.dir, "-e", "stderr", "-c", configuration(show, "nginx.conf", f"""
+load_module {LUA_MODULE.with_name("ndk_http_module.so")};
+load_module {LUA_MODULE};
+env CONSUL_HTTP_TOKEN;
 daemon off;
 master_process off;
 pid nginx.pid;
@@ -147,8 +165,33 @@ http {{
     access_log off;
     {temporary}
     resolver {dns} valid=1s;
+    lua_shared_dict seen 1m;
+    init_worker_by_lua_block {{
+        local function ask(path, index)
+            local socket = ngx.socket.tcp()
+            socket:settimeout(600000)
+            assert(socket:connect("{consul.replace(':', '", ')}))
+            local query = "?token=" .. (os.getenv("CONSUL_HTTP_TOKEN") or "") .. "&index=" .. index
+            socket:send("GET /v1/" .. path .. query .. " HTTP/1.0\\r\\nHost: {consul}\\r\\n\\r\\n")
+            local answer = assert(socket:receive("*a"))
+            return tonumber(answer:match("x%-consul%-index: (%d+)")), answer:match("\\r\\n\\r\\n(.*)")
+        end
+        ngx.timer.at(0, function()
+            local last = 0
+            while true do
+                local index = ask("catalog/services", last)
+                if index > last then
+                    last = index
+                    ngx.shared.seen:set("crowd", select(2, ask("health/service/crowd", 0)))
+                end
+            end
+        end)
+    }}
     server {{
         listen {NGINX};
+        location /lua {{
+            content_by_lua_block {{ ngx.print(ngx.shared.seen:get("crowd") or "[]") }}
+        }}
         location / {{
             # Only a name in a variable is resolved again.
             set $service web.service.consul;
@@ -160,15 +203,16 @@ http {{
 """))
 
 
-def prometheus(show, consul, http_sd):
+def prometheus(show, consul, http_sd, token):
     """Scrapes the passing instances of `web` twice: in the jobs `consul_sd` and `http_sd`."""
     def job(name, source, *labels):
         return {"job_name": name, f"{name}_configs": [source | {"refresh_interval": "1s"}],
                 "relabel_configs": [{"source_labels": labels, "regex": "web;passing", "action": "keep"}]}
 
+    login = {"authorization": {"type": "Bearer", "credentials": token}} if token else {}
     settings = {"global": {"scrape_interval": "1s"}, "scrape_configs": [
-        job("consul_sd", {"server": consul}, "__meta_consul_service", "__meta_consul_health"),
-        job("http_sd", {"url": http_sd}, "__meta_dui_service", "__meta_dui_status"),
+        job("consul_sd", {"server": consul, "token": token}, "__meta_consul_service", "__meta_consul_health"),
+        job("http_sd", {"url": http_sd} | login, "__meta_dui_service", "__meta_dui_status"),
     ]}
     spawn(show, "prometheus", "--config.file", configuration(show, "prometheus.yml", json.dumps(settings)),
           "--storage.tsdb.path", show.dir / "prometheus", "--web.listen-address", PROMETHEUS)

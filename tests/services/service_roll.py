@@ -76,11 +76,11 @@ class Load:
 
 
 class Instance:
-    def __init__(self, show, node, port):
+    def __init__(self, show, node, port, login):
         self.slot, self.place = node.slot, f"{node.bind}:{port}"
         self.process = show.spawn(
             [show.binary, "service", "run", "web", "--addr", node.client, "--port", port, "--http", "/health",
-             "--interval", "1s", "--", *lab.module("tests.services.backend"), node.bind, port],
+             "--interval", "1s", *login, "--", *lab.module("tests.services.backend"), node.bind, port],
             show.dir / f"web-{port}.log")
 
 
@@ -89,7 +89,7 @@ def is_routed(service):
         return nodes.ask(programs.TRAEFIK, "GET", "/", headers={"Host": service})[0] == 200
 
 
-def first_list(client):
+def first_list(client, token):
     """The places of the healthy instances in the first list that a starting node gives.
 
     Traefik pauses after an error, so it seldom asks this early. This function asks without a pause.
@@ -97,7 +97,7 @@ def first_list(client):
     deadline = time.monotonic() + PATIENCE_S
     while time.monotonic() < deadline:
         with contextlib.suppress(ConnectionError):
-            status, body = nodes.ask(client, "GET", "/v1/health/service/web?passing")
+            status, body = nodes.ask(client, "GET", f"/v1/health/service/web?passing&token={token}")
             if status == 200:
                 return {f"{it['Service']['Address'] or it['Node']['Address']}:{it['Service']['Port']}"
                         for it in json.loads(body)}
@@ -105,8 +105,8 @@ def first_list(client):
 
 
 class Scene:
-    def __init__(self, show):
-        self.show, self.cluster = show, programs.Cluster(show, WORKERS)
+    def __init__(self, show, has_tokens):
+        self.show, self.cluster = show, programs.Cluster(show, WORKERS, has_tokens)
         self.slots = [node.slot for node in self.cluster.live]
         self.ports, self.markers = itertools.count(10_000), itertools.count()
         self.marker = Backend.in_thread("127.0.0.1", next(self.ports))
@@ -141,7 +141,8 @@ class Scene:
         net.wait_for(f"Traefik has a route to {name} of {node.name}", lambda: is_routed(name), PATIENCE_S)
 
     def add(self, *slots):
-        self.instances += [Instance(self.show, self.cluster.at(slot), next(self.ports)) for slot in slots]
+        for slot in slots:
+            self.instances.append(Instance(self.show, self.cluster.at(slot), next(self.ports), self.cluster.login))
 
     def replace(self, old, slots):
         """The old instances stop just after Traefik has applied a change. So it delays the next one for longest."""
@@ -167,7 +168,7 @@ class Scene:
             others = [instance for instance in self.instances if instance.slot != slot]
             self.load.wait_until_served_by(others or self.instances, time.time())
         client, node = node.client, self.cluster.start_slot(slot)
-        listed = first_list(client)
+        listed = first_list(client, self.cluster.token)
         missing = sorted({instance.place for instance in self.instances} - listed)
         self.show.must(len(listed) == INSTANCES and not missing,
                        f"the restarted node at {node.bind} first lists {len(listed)} of {INSTANCES} instances"
@@ -181,11 +182,11 @@ class Scene:
         self.wait_until_all_serve(since=self.cluster.all[-1].ready["at"] + RETURN_S)
 
 
-def main(show):
+def main(show, has_tokens):
     programs.install("traefik")
     show.binary = lab.binary()
     lab.enter_namespace()
-    scene = Scene(show)
+    scene = Scene(show, has_tokens)
     with scene.stage(f"{INSTANCES} instances are replaced one by one"):
         for old in list(scene.instances):
             scene.replace([old], [old.slot])
@@ -209,8 +210,10 @@ def main(show):
 
 
 if __name__ == "__main__":
-    argparse.ArgumentParser(description=__doc__).parse_args()
-    verdict.run("service-roll", main, namespace=False, limits=[
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--open", action="store_true", help="the nodes demand no tokens")
+    has_tokens = not parser.parse_args().open
+    verdict.run("service-roll", lambda show: main(show, has_tokens), namespace=False, limits=[
         f"no request through Traefik fails, at {REQUESTS_PER_S_MIN} or more requests a second",
         "after each replacement and each restart, Traefik uses exactly the running instances",
         "the first list of a restarted node has all instances",
