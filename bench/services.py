@@ -18,7 +18,7 @@ from tests.harness import crowd, lab, net, scales, verdict
 KILLS, SILENCES = verdict.scaled(15), verdict.scaled(3)
 LOADS, LOAD_S, QUERIES_IN_FLIGHT = verdict.scaled(3), verdict.scaled(2), 64
 FEW, MANY = verdict.scaled(100, least=10), verdict.scaled(1_000, least=20)
-KILL_AIM, RATE_AIM, MEMORY_AIM, COST_AIM = 0.05, 5, 0.25, 1
+KILL_AIM, SILENCE_AIM, RATE_AIM, MEMORY_AIM, COST_AIM = 0.05, 0.25, 5, 0.25, 1
 
 
 def main(show: verdict.Show) -> None:
@@ -59,7 +59,8 @@ def beside_consul(show: verdict.Show, both: Sequence[Catalog]) -> None:
         compare(f"{what}: CPU time of all nodes", "µs", [[cpu_us for _, cpu_us in pair] for pair in loads])
     compare("resident memory of the node that has answered, after the load", "MiB",
             [[resident_mib(catalog, catalog.followers()[-1]) for catalog in both]])
-    compare("a host goes silent: until another node's DNS drops its instance", "ms", in_turn(SILENCES, silenced))
+    compare("a host goes silent: until another node's DNS drops its instance", "ms", in_turn(SILENCES, silenced),
+            SILENCE_AIM)
     compare("resident memory of a worker or client agent", "MiB", in_turn(1, joined_mib), MEMORY_AIM)
     for catalog in both:
         catalog.end()
