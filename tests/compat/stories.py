@@ -70,6 +70,8 @@ class Fixtures(Story):
         self.assertEqual(contents.differences(old["views"], views[: len(old["views"])]), [])
         self.assertEqual(fleet.events(host, "copy_damaged") + fleet.events(host, "managers_log_cut"), [])
         if "services" in old:
+            # The release gave this check its id as its name. Spring needs the name that Consul gives it.
+            old["services"]["checks"]["_service_maintenance:db-main"][1] = "Service Maintenance Mode"
             services = eventually("the node lists its instances", lambda: instances.read(fleet.node(host)))
             self.assertEqual(contents.differences(old["services"], services), [])
 

@@ -35,6 +35,7 @@ fn a_blocking_query_takes_its_index_to_any_node_and_ends_with_a_change() {
                 .to_owned(),
         )
     };
+    let number = |index: &str| index.parse::<u64>().unwrap();
     register("web", 1);
     for (path, port) in [
         ("health/service/WEB?passing=1", 2),
@@ -43,18 +44,25 @@ fn a_blocking_query_takes_its_index_to_any_node_and_ends_with_a_change() {
         let known = eventually("ann is ready", || {
             index(&http(&ann, &format!("GET /v1/{path}"), "").1)
         });
+        // bo cannot know that the answer is the same, so its first wait may raise the index.
+        let waited = |known: &str| {
+            let request = format!("GET /v1/{path}&index={known}&wait=10ms");
+            index(&http(&bo, &request, "").1).unwrap()
+        };
+        let (first, known) = (number(&known), waited(&known));
+        assert!(number(&known) >= first && number(&known) as u16 == first as u16);
+        assert_eq!(waited(&known), known);
         let request = format!("GET /v1/{path}&index={known}");
-        assert_eq!(
-            index(&http(&bo, &format!("{request}&wait=10ms"), "").1).unwrap(),
-            known
-        );
         let waiting = send(&bo, &request, "", "");
         if port == 2 {
             register("other", 9);
         }
         register("web", port);
         let (status, text) = response(waiting);
-        assert!(status == 200 && index(&text).unwrap() != known, "{text}");
+        assert!(
+            status == 200 && number(&index(&text).unwrap()) > number(&known),
+            "{text}"
+        );
         assert!(port == 3 || text.contains(r#""Port":2"#), "{text}");
     }
     for (request, status, text) in [

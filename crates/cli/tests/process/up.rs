@@ -95,6 +95,17 @@ fn a_command_that_it_suggests_works_without_dui_in_the_path() {
 }
 
 #[test]
+fn it_serves_dns() {
+    let mut up = Up::start("1");
+    let dig = up.shows("dns    dig ");
+    eventually("the suggested lookup finds the node", || {
+        let words = dig.split_whitespace().skip(2);
+        let answer = Command::new("dig").args(words).arg("+short").output();
+        (answer.unwrap().stdout == b"127.0.0.1\n").then_some(())
+    });
+}
+
+#[test]
 fn no_node_outlives_a_killed_parent() {
     let mut up = Up::start("1");
     let crash = up.shows("crash  kill -9 ");
