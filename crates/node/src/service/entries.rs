@@ -15,6 +15,7 @@ use super::error::Error;
 use super::forward::link::WINDOW_BYTES;
 use super::forward::method::Method;
 use super::reply::Reply;
+use super::rights::judge::grant_in;
 use super::route::{Call, Effect, Needs, Plan};
 
 impl Service {
@@ -328,6 +329,19 @@ impl Call for Write {
             Change::Once(it) => it.encode_to_vec(),
             _ => unreachable!("`Write::new` refuses all other changes"),
         }
+    }
+
+    /// Such a leader chooses no id for a lease whose grant has a request id.
+    fn encoded_for_older(&self) -> Result<Vec<u8>, Error> {
+        let mut write = self.clone();
+        if let Some(grant) = grant_in(&mut write.0).filter(|it| it.id == 0) {
+            let random = getrandom::u64().map_err(|error| {
+                Error::internal(format!("the system gives no random numbers: {error}"))
+            })?;
+            // It is below the ids that name an owner.
+            grant.id = (random >> 2).cast_signed().max(1);
+        }
+        Ok(write.encoded())
     }
 
     async fn run(self, service: &Service) -> Result<Reply, Error> {

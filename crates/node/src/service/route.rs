@@ -42,6 +42,11 @@ pub(super) trait Call: Clone + Send + Sync {
     /// The request as another node gets it.
     fn encoded(&self) -> Vec<u8>;
 
+    /// The request as a leader of an older release gets it.
+    fn encoded_for_older(&self) -> Result<Vec<u8>, Error> {
+        Ok(self.encoded())
+    }
+
     /// Whether the caller only asks who it is. A denial is then no refusal that must be counted.
     fn is_question(&self) -> bool {
         false
@@ -224,6 +229,7 @@ impl Service {
             }
             Some(Path::Older(node, adapter)) => {
                 self.check_older(method)?;
+                let request = call.encoded_for_older()?;
                 let client = (self.client.as_ref(), self.credentials());
                 let replaced = Box::pin(async {
                     self.consistent.other_leader(Some(Place::There(node))).await;
@@ -231,7 +237,7 @@ impl Service {
                 });
                 tokio::select! {
                     biased;
-                    answer = adapter.call(node, method, client, call.encoded().into()) => answer?.into(),
+                    answer = adapter.call(node, method, client, request.into()) => answer?.into(),
                     () = replaced, if is_impatient => return Err(Error::LeaderLost),
                 }
             }

@@ -193,7 +193,7 @@ impl Service {
     }
 }
 
-fn grant_in(change: &mut Change) -> Option<&mut LeaseGrantRequest> {
+pub(in crate::service) fn grant_in(change: &mut Change) -> Option<&mut LeaseGrantRequest> {
     match change {
         Change::Grant(grant) => Some(grant),
         Change::Once(once) => grant_in(once.change.as_mut()?),
