@@ -91,7 +91,7 @@ WRONG = [
     "lock weekly --ttl 1", "lock weekly --timeout 1s", "lock weekly -- ./missing", "elect --slots 2 database",
     "elect database --wait 0s --value bo", "put jobs/9 ann --consistent --guarded", "migrate",
     "migrate etcd 127.0.0.1:1", "migrate etcd 127.0.0.1:7777", "compact 0",
-    "service register web.example", "service register web --http health", "service register web --interval 1s",
+    "service register web/example", "service register web --http health", "service register web --interval 1s",
     "service deregister missing", "service run web -- true", "service run web --port 8080 -- ./missing",
     "history missing", "lease show 2a", "endpoints nobody", "list --count --limit 1",
     "list --limit x", "import broken.jsonl", "import missing.jsonl", "event ''", "query dui/status",
