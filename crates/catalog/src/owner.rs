@@ -3,6 +3,7 @@
 //! This list is the truth about them. The shared entries only follow it.
 
 mod checks;
+mod definitions;
 mod own;
 mod saved;
 
@@ -139,7 +140,7 @@ impl Owner {
     /// What a restart needs.
     pub fn saved(&self) -> Saved {
         let saved = |own: &Own| SavedInstance {
-            definitions: own.registered.definition.clone().into(),
+            definitions: own.definitions.clone(),
             origin: own.registered.origin,
             maintenance: own.maintenance.clone(),
             times: Some(own.times),
@@ -505,6 +506,7 @@ impl Owner {
             self.dirty.extend(self.own.keys());
         }
         let mut own = Own {
+            definitions: definition.clone().into(),
             registered: Registered {
                 definition,
                 origin,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use dui_core::Mono;
 use serde::{Deserialize, Serialize};
 
+use super::definitions::Definitions;
 use crate::check_state::CheckState;
 use crate::definition::Definition;
 use crate::news::Verdict;
@@ -45,6 +46,8 @@ pub(super) type Times = (u64, u64);
 #[derive(Debug)]
 pub(super) struct Own {
     pub(super) registered: Registered,
+    /// Made once, because each registration saves all instances.
+    pub(super) definitions: Definitions,
     pub(super) checks: Vec<CheckState>,
     pub(super) maintenance: Option<String>,
     /// Until when the holder may return. `None` if it is there, or if there is none.

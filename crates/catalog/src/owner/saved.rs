@@ -1,13 +1,11 @@
 //! Saved: what a node keeps on disk. The status of the checks is in the shared entries.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::definitions::Definitions;
 use super::own::{Origin, Times};
-use crate::check::Check;
-use crate::definition::Definition;
 use crate::record::Slot;
 
 /// The registrations of a node.
@@ -25,44 +23,4 @@ pub(super) struct SavedInstance {
     pub(super) maintenance: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) times: Option<Times>,
-}
-
-/// An older release refuses the whole file if `definition` has a field that it does not know.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Definitions {
-    definition: Arc<Definition>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    whole: Option<Arc<Definition>>,
-}
-
-impl Definitions {
-    pub(super) fn whole(self) -> Arc<Definition> {
-        self.whole.unwrap_or(self.definition)
-    }
-}
-
-impl From<Arc<Definition>> for Definitions {
-    fn from(whole: Arc<Definition>) -> Self {
-        let mut older = Definition::clone(&whole);
-        (older.tagged_addresses, older.enable_tag_override) = Default::default();
-        let checks = older.checks.into_iter().map(|it| Check {
-            id: it.id,
-            http: it.http,
-            tcp: it.tcp,
-            ttl: it.ttl,
-            command: it.command,
-            interval: it.interval,
-            timeout: it.timeout,
-            method: it.method,
-            headers: it.headers,
-            status: it.status,
-            deregister_after: it.deregister_after,
-            ..Check::default()
-        });
-        older.checks = checks.collect();
-        Self {
-            whole: (older != *whole).then_some(whole),
-            definition: older.into(),
-        }
-    }
 }
