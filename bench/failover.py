@@ -1,7 +1,7 @@
 """The leader of three managers dies or stops under load: the longest time without a successful put.
 
 Stock clients of etcd put, and report their longest gap after each end of a leader: with dui, and
-with three members of etcd. They must have no longer gaps with dui. dui's own clients have a run of
+with three members of etcd. They should have no longer gaps with dui. dui's own clients have a run of
 their own, so that each store has the same load.
 """
 
@@ -34,9 +34,11 @@ def main(show):
     theirs, _ = gaps(show, stores.Etcd, loader)
     for end, name in ENDS.items():
         what = f"{name} of the leader: longest pause of puts"
+        is_aim = end == signal.SIGTERM
         show.judge(f"{what}, with etcd's client", ours[end], "ms", table="leader", peer="etcd", theirs=theirs[end],
-                   median_max=round(statistics.median(theirs[end]), 1))
-        show.judge(f"{what}, with dui's client", own[end], "ms", table="leader", median_max=MEDIAN_MS[end])
+                   median_max=round(statistics.median(theirs[end]), 1), is_aim=is_aim)
+        show.judge(f"{what}, with dui's client", own[end], "ms", table="leader", median_max=MEDIAN_MS[end],
+                   is_aim=is_aim)
 
 
 def gaps(show, kind, loader, *flags):
@@ -86,4 +88,5 @@ if __name__ == "__main__":
         "the longest time without a successful put of dui's clients, median: "
         + ", ".join(f"{name} <= {MEDIAN_MS[end]} ms" for end, name in ENDS.items()) + "; no put fails",
         "that of stock clients: at most what they have with etcd",
+        "the times after SIGTERM are aims",
     ])

@@ -82,10 +82,9 @@ def figures(name: str, results: Iterable[Result]) -> str:
 
 
 def aim(figure: Figure) -> str:
-    if not figure.aim or figure.ratio is None:
+    if not figure.aim or figure.meets_aim is None:
         return ""
-    is_met = figure.ratio >= figure.aim if figure.more_is_better else figure.ratio <= figure.aim
-    return f"{number(figure.aim)}, {'met' if is_met else '**missed**'}"
+    return f"{number(figure.aim)}, {'met' if figure.meets_aim else '**missed**'}"
 
 
 def aims(every: list[Figure]) -> str:
@@ -153,6 +152,7 @@ def run(result: Result) -> str:
         lines.append(", ".join(name + code(version) for name, version in zip(names, versions, strict=True)) + ".")
     lines.append(f"Conditions and goals: {'; '.join(it.removesuffix('.') for it in result.conditions)}.")
     lines += [f"Failed: {code(failure)}" for failure in result.failures]
+    lines += [f"**Missed aim**: {code(miss)}" for miss in result.misses]
     return f"### Run of {result.name}\n\n" + "\n".join(f"- {line}" for line in lines)
 
 

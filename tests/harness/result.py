@@ -48,6 +48,13 @@ class Figure:
         """Requests per second and passed tests are gains. All other units measure a cost."""
         return self.unit in ("/s", "tests")
 
+    @property
+    def meets_aim(self) -> bool | None:
+        """None if there is no aim, or no ratio."""
+        if not self.aim or self.ratio is None:
+            return None
+        return self.ratio >= self.aim if self.more_is_better else self.ratio <= self.aim
+
 
 @dataclasses.dataclass
 class Result:
@@ -67,6 +74,8 @@ class Result:
     #: The reasons why the run did less than a full one.
     trials: list[str]
     figures: list[Figure]
+    #: The aims that the run did not reach. They do not decide the verdict.
+    misses: list[str] = dataclasses.field(default_factory=list)
 
     @property
     def verdict(self) -> str:

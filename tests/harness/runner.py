@@ -14,7 +14,8 @@ import subprocess
 import sys
 import time
 
-from tests.harness.lab import REPO
+from tests.harness.lab import REPO, out
+from tests.harness.result import Result
 
 FOLDERS = {"bench": "bench", "soak": "tests"}
 ENTRY = re.compile(r'^if __name__ == "__main__":$.*\b(verdict|cases)\.run\(', re.MULTILINE | re.DOTALL)
@@ -66,6 +67,12 @@ def run(root: pathlib.Path, program: Program) -> int:
         raise
 
 
+def misses(program: Program) -> list[str]:
+    """The aims that a program has missed in its last run."""
+    path = out() / f"{program.name}.json"
+    return Result.read(path).misses if path.exists() else []
+
+
 def run_all(root: pathlib.Path, programs: list[Program]) -> bool:
     """Whether all programs hold. Only an interrupt ends the series early."""
     rows, held = [], 0
@@ -76,6 +83,9 @@ def run_all(root: pathlib.Path, programs: list[Program]) -> bool:
             held += code == 0
             outcome = OUTCOMES.get(code, f"EXIT {code}")
             rows.append(f"{program.name:22} {outcome:12} {time.monotonic() - began:5.0f} s")
+            # A program that fails at its start leaves the result of an earlier run.
+            if code == 0:
+                rows += [f"    missed aim: {miss}" for miss in misses(program)]
     except KeyboardInterrupt:
         rows.append("interrupted")
     print("", *rows, f"{held} of {len(programs)} hold", sep="\n")

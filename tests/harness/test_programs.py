@@ -9,9 +9,11 @@ import pathlib
 import re
 import tempfile
 import unittest
+from unittest import mock
 
 from tests.harness import runner
-from tests.harness.lab import REPO
+from tests.harness.lab import REPO, out
+from tests.harness.result import Result
 from tests.security import fuzz
 from tests.simulation import bootstrap, towns
 
@@ -77,6 +79,7 @@ class Runner(unittest.TestCase):
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(f'import verdict\nif __name__ == "__main__":\n    verdict.run({code})\n')
         (self.root / "tests/__init__.py").touch()
+        self.enterContext(mock.patch.dict("os.environ", CARGO_TARGET_DIR=str(self.root)))
 
     def says(self, command, code, pattern):
         output = io.StringIO()
@@ -86,6 +89,10 @@ class Runner(unittest.TestCase):
 
     def test_it_goes_on_after_a_failure_and_sums_up(self):
         self.says("soak", 1, "bad +FALLS SHORT.*good-one +holds.*unable +CANNOT RUN.*1 of 3 hold")
+
+    def test_the_summary_has_the_missed_aims(self) -> None:
+        Result("quick", "", "", "", [], "", {}, [], 1, [], [], [], misses=["too slow"]).write(out())
+        self.says("bench", 0, "quick +holds.*missed aim: too slow.*1 of 1 hold")
 
     def test_a_name_selects_a_program_or_a_subject(self):
         self.says("soak good-one quick", 0, "2 of 2 hold")

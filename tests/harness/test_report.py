@@ -61,6 +61,9 @@ class Generator(unittest.TestCase):
         self.publish()
         self.assertRegex(self.publish(failures=["too slow"])[0], r"(?s)Falls short\*\*: 1 of 2.*too slow")
 
+    def test_a_run_that_holds_shows_its_missed_aims(self) -> None:
+        self.assertRegex(self.publish(misses=["too slow"])[0], r"(?s)Holds\*\*: 2 of 2.*Missed aim\*\*: `too slow`")
+
     def test_a_trial_and_an_unknown_binary_are_no_evidence(self):
         for changes in {"trials": ["short"]}, {"versions": ["dui 0.2.0"]}, {"versions": []}:
             self.assertIn("**Not run** (2 of 2)", self.publish(**changes)[0])

@@ -46,6 +46,13 @@ class Verdict(unittest.TestCase):
             with self.subTest(body):
                 self.assertEqual(self.play(body, 1).verdict, "falls short")
 
+    def test_a_missed_aim_is_recorded_and_fails_nothing(self) -> None:
+        result = self.play("show.aim(True, 'small'); show.aim(False, 'slow'); "
+                           "show.judge('time', [3], 'ms', worst_max=2, is_aim=True); "
+                           "show.figure('', 'rate', '/s', [1], 'etcd', [2], aim=1)", 0)
+        self.assertEqual([miss.partition(":")[0] for miss in result.misses], ["slow", "time", "rate"])
+        self.assertRegex(self.file.with_suffix(".txt").read_text(), "(?s)MISS slow.*holds; missed aims: 3")
+
     def test_a_shortened_run_is_only_a_trial(self):
         self.assertEqual(self.play(f"verdict.scaled(9); {PASS}", 1, BENCH_SCALE="0.5").verdict, "only a trial")
         self.assertEqual(self.play(f"{PASS}; raise KeyboardInterrupt()", 1).verdict, "only a trial")

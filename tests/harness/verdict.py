@@ -39,6 +39,7 @@ class Show(Stage):
         self.limits = list(limits)
         self.checks = 0
         self.failures = []
+        self.misses = []
         self.figures = []
         self.checkout = checkout()
         # If this run is killed, the result of an earlier run must not pass for its own.
@@ -73,6 +74,12 @@ class Show(Stage):
         if not holds:
             self.failures.append(text)
 
+    def aim(self, holds: bool, text: str) -> None:
+        """Records whether a figure reaches a goal for speed or size. A miss is reported, and fails nothing."""
+        self.say(f"{'met ' if holds else 'MISS'} {text}")
+        if not holds:
+            self.misses.append(text)
+
     def passes(self, what, *argv, **options):
         """Runs tests, which must pass. Prints each line of their output at once."""
         tests = subprocess.Popen([str(arg) for arg in argv], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
@@ -94,19 +101,23 @@ class Show(Stage):
         for label, samples in ((what, ours), (f"{what}: {peer}", theirs)):
             if samples:
                 self.say(f"     {label}: " + " ".join(f"{sample:,.2f}" for sample in samples) + f" {unit}")
-        self.figures.append(Figure(table, what, unit, Samples.of(ours), peer, Samples.of(theirs) if peer else None, aim))
+        figure = Figure(table, what, unit, Samples.of(ours), peer, Samples.of(theirs) if peer else None, aim)
+        self.figures.append(figure)
+        if figure.meets_aim is not None:
+            self.aim(figure.meets_aim, f"{what}: {figure.ratio:g} times that of {peer}; aim {aim:g}")
 
-    def judge(self, what, samples, unit, median_max=None, worst_max=None, table="", peer="", theirs=()):
+    def judge(self, what, samples, unit, median_max=None, worst_max=None, table="", peer="", theirs=(), is_aim=False):
         """Records a figure. Checks that the median and the largest sample
-        are within their limits.
+        are within their limits. With `is_aim`, these are aims.
         """
         self.figure(table, what, unit, samples, peer, theirs)
         median, worst = statistics.median(samples), max(samples)
         summary = f"{what}: median {median:.1f}, worst {worst:.1f} {unit} of {len(samples)}"
+        check, bound = (self.aim, "aim") if is_aim else (self.must, "limit")
         if median_max is not None:
-            self.must(median <= median_max, f"{summary}; limit of the median {median_max} {unit}")
+            check(median <= median_max, f"{summary}; {bound} of the median {median_max} {unit}")
         if worst_max is not None:
-            self.must(worst <= worst_max, f"{summary}; limit of the worst {worst_max} {unit}")
+            check(worst <= worst_max, f"{summary}; {bound} of the worst {worst_max} {unit}")
 
     def cluster(self, **options):
         """Creates an empty cluster (see `Cluster`)."""
@@ -134,7 +145,7 @@ class Show(Stage):
             name=self.name, command=shlex.join([*map("=".join, _variables.items()), *command]),
             date=datetime.date.today().isoformat(), hardware=hardware(), versions=list(dict.fromkeys(_versions)),
             checkout=self.checkout, peers=_peers, conditions=self.limits, checks=self.checks, failures=failures,
-            trials=_trials, figures=self.figures)
+            trials=_trials, figures=self.figures, misses=self.misses)
 
     def end(self):
         """Ends every process of the show. Keeps the logs only if the show has failed."""
@@ -179,7 +190,7 @@ def run(name, main, limits, namespace=True):
     result.write(out())
     for line in (*result.versions, *result.peers.values(), *result.trials):
         show.say(f"# {line}")
-    show.say(f"{name}: {result.verdict}")
+    show.say(f"{name}: {result.verdict}" + (f"; missed aims: {len(result.misses)}" if result.misses else ""))
     sys.exit(0 if result.verdict == HOLDS else 1)
 
 
