@@ -8,6 +8,10 @@ import tomllib
 
 from tests.harness import lab
 
+JSON_FLAGS = (
+    "-Zunstable-options --output-format=json --document-private-items --document-hidden-items --cap-lints=allow"
+)
+
 
 def directory(name: str) -> pathlib.Path:
     path = lab.target().resolve() / "compat" / name
@@ -84,10 +88,9 @@ def rustdoc(name: str, tree: pathlib.Path) -> pathlib.Path:
     script = directory(name) / "rustdoc"
     script.write_text('#!/bin/sh\nRUSTC_BOOTSTRAP=1 exec rustdoc "$@"\n')
     script.chmod(0o755)
-    flags = "-Zunstable-options --output-format=json --document-private-items --document-hidden-items --cap-lints=allow"
     # The crates get the features that the binary uses. The others are for our own tests.
     libraries = ["--workspace", "--exclude=xtask", "--lib", "--no-deps"]
-    results = cargo(name, tree, "doc", "--locked", *libraries, RUSTDOC=str(script), RUSTDOCFLAGS=flags)
+    results = cargo(name, tree, "doc", "--locked", *libraries, RUSTDOC=str(script), RUSTDOCFLAGS=JSON_FLAGS)
     described = api_directory(name)
     shutil.rmtree(described, ignore_errors=True)
     return (results / "doc").rename(described)

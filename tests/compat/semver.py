@@ -59,7 +59,7 @@ def all_breaks(checker: pathlib.Path, crates: list[pathlib.Path], later: pathlib
 def main(show: verdict.Show) -> None:
     checker, today = tool(show), build.rustdoc("today", lab.REPO)
     for release in reversed(RELEASES):
-        crates = sorted(build.released_api(release.commit).glob("dui_*.json"))
+        crates = sorted(build.released_api(release.commit).glob("dui*.json"))
         show.must(bool(crates), f"{release.commit} has {', '.join(crate.stem for crate in crates)}")
         found = all_breaks(checker, crates, today)
         if release == RELEASES[0]:

@@ -29,7 +29,7 @@ def has_only_moved(old: pathlib.Path, new: pathlib.Path, path: str) -> bool:
 
 @functools.cache
 def read(file: pathlib.Path) -> dict[str, object]:
-    crate = Crate(file)
+    crate = load(file)
     return dict(crate.walk(crate.json["root"], "", True, ""))
 
 
@@ -51,7 +51,9 @@ class Crate:
     def walk(self, number: object, parent: str, is_public: bool, alias: str | None = None) -> Items:
         item = self.json["index"].get(str(number))
         if not item:
-            yield from self.walk_elsewhere(number, parent, alias)
+            if found := self.find(number):
+                other, item = found
+                yield from other.walk(item["id"], parent, True, alias)
             return
         if not (is_public or item["visibility"] == "public"):
             return
@@ -77,15 +79,23 @@ class Crate:
             for block in inner.get("impls", []):
                 yield from self.walk(block, path, True)
 
-    def walk_elsewhere(self, number: object, parent: str, alias: str | None) -> Items:
-        """Follows a re-export into another crate of the workspace."""
+    def find(self, number: object) -> "tuple[Crate, Any] | None":
+        """An item and the crate that defines it, if that crate is in the workspace."""
+        if (item := self.json["index"].get(str(number))) and item["crate_id"] == 0:
+            return self, item
         wanted = self.json["paths"].get(str(number), {"path": [""], "kind": ""})
         file = self.file.with_name(f"{wanted['path'][0]}.json")
         if file != self.file and file.exists():
-            other = Crate(file)
+            other = load(file)
             for there, found in other.json["paths"].items():
                 if (found["path"], found["kind"]) == (wanted["path"], wanted["kind"]):
-                    yield from other.walk(there, parent, True, alias)
+                    return other.find(there)
+        return None
+
+
+@functools.cache
+def load(file: pathlib.Path) -> Crate:
+    return Crate(file)
 
 
 def members(inner: Any) -> Iterator[int]:
