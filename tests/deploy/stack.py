@@ -7,7 +7,7 @@ happens to the others, it must see them leave, and never fail. The Swarm is made
 run, and left afterwards. If this host is in another Swarm, the tests fail and change
 nothing.
 
-Without a TEST, only the class `Stack` runs, as in `make test`. The class `Operations` takes
+Without a TEST, only the class `Stack` runs, as in `make test-all`. The class `Operations` takes
 some minutes, and needs Go. `make deploy-test` runs both classes.
 """
 

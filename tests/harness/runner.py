@@ -1,4 +1,4 @@
-"""Runner: finds the programs of `make bench` or `make soak`, runs them in turn, and sums up.
+"""Runner: finds the programs of `make bench`, `make soak` or `make release-check`, runs them in turn, and sums up.
 
 A program is a module that calls `verdict.run` or `cases.run` when it is the main module.
 Its name is that of its file, with `-` for `_`.
@@ -18,6 +18,9 @@ from tests.harness.lab import REPO, out
 from tests.harness.result import Result
 
 FOLDERS = {"bench": "bench", "soak": "tests"}
+# What must hold before a release. tests/README.md adds up the durations.
+RELEASE = ("compat/", "store", "disk-errors", "manager-kills", "kill-loop", "rolling", "watch-exact", "kube-storage",
+           "route-roles", "sealed", "rotate")
 ENTRY = re.compile(r'^if __name__ == "__main__":$.*\b(verdict|cases)\.run\(', re.MULTILINE | re.DOTALL)
 OUTCOMES = {0: "holds", 1: "FALLS SHORT", 2: "CANNOT RUN"}
 
@@ -94,17 +97,18 @@ def run_all(root: pathlib.Path, programs: list[Program]) -> bool:
 
 def main(root: pathlib.Path, argv: list[str]) -> int:
     parser = argparse.ArgumentParser(prog="python3 -m tests.harness.runner", description=__doc__)
-    parser.add_argument("kind", choices=FOLDERS)
+    parser.add_argument("kind", choices=[*FOLDERS, "release"])
     parser.add_argument("names", nargs="*", help="programs, subjects such as locks/, or `list` (default: all)")
     args = parser.parse_args(argv)
     found = {kind: discover(root, folder) for kind, folder in FOLDERS.items()}
+    found["release"] = [program for name in RELEASE for program in named(name, found["soak"])]
     own, every = found[args.kind], found["bench"] + found["soak"]
     listing = "\n".join(f"{program.subject:12} {program.name:22} {program.about}" for program in own)
     if args.names == ["list"]:
         print(listing)
         return 0
     chosen = []
-    for name in args.names:
+    for name in args.names or (RELEASE if args.kind == "release" else ()):
         programs = named(name, own) or named(name, every)
         if not programs:
             print(f"{listing}\n\nThere is no program '{name}'. Choose from the list above.", file=sys.stderr)

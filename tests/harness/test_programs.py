@@ -40,6 +40,12 @@ class Programs(unittest.TestCase):
             names = re.findall(r'(?:verdict|cases)\.run\(\s*"(.+?)"', SOURCES[REPO / program.path])
             self.assertEqual(names, [program.name])
 
+    def test_those_of_a_release_exist_and_are_documented(self) -> None:
+        section = (REPO / "tests/README.md").read_text().partition("## Before a release")[2].partition("\n## ")[0]
+        for name in runner.RELEASE:
+            self.assertTrue(runner.named(name, PROGRAMS), name)
+            self.assertIn(f"`{name}`", section)
+
     def test_no_two_have_one_name(self):
         names = [program.name for program in PROGRAMS]
         self.assertCountEqual(names, set(names))
@@ -98,6 +104,12 @@ class Runner(unittest.TestCase):
         self.says("soak good-one quick", 0, "2 of 2 hold")
         self.says("soak b/", 1, "unable.*0 of 1 hold")
         self.says("bench", 0, "quick.*1 of 1 hold")
+
+    def test_a_release_runs_its_own_programs_and_skips_none(self) -> None:
+        with mock.patch.object(runner, "RELEASE", ("good-one", "b/")):
+            self.says("release", 1, "good-one +holds.*unable +CANNOT RUN.*1 of 2 hold")
+        with mock.patch.object(runner, "RELEASE", ("good-one", "renamed")):
+            self.says("release", 2, "no program 'renamed'")
 
     def test_an_unknown_name_gives_the_list_before_anything_runs(self):
         self.says("soak good-one nonsense", 2, "^a/ +bad.*unable.*no program 'nonsense'")

@@ -1,6 +1,6 @@
 """Tests of real nodes on hosts made of network namespaces.
 
-`make test` runs these tests with the debug binary. Each test creates its own hosts, and
+`make test-all` runs these tests with the debug binary. Each test creates its own hosts, and
 removes them at the end. Without root there are no namespaces. Then the tests fail and
 say so. They never skip themselves.
 """
