@@ -45,6 +45,19 @@ def has_doc(item: Any, word: str) -> bool:
     return {"other": f"#[doc({word})]"} in item["attrs"]
 
 
+def fields(crate: signatures.Crate, item: Any) -> list[Any]:
+    return [crate.json["index"][str(number)] for number in signatures.members(item["inner"].get("struct"))]
+
+
+def is_hidden_accessor(block: Shown, item: Any) -> bool:
+    """Whether a macro has generated this method for a hidden field. prost does so, and cannot hide the method."""
+    if block.kind != "impl" or item["span"] != block.item["span"]:
+        return False
+    owners = mentions(block.crate, block.item["inner"]["impl"]["for"])
+    hidden = [it["name"] for owner in owners for it in fields(owner.crate, owner.item) if has_doc(it, "hidden")]
+    return item["name"].removeprefix("set_") in hidden
+
+
 def walk(shown: Shown, around: tuple[object, ...] = ()) -> Iterator[Shown]:
     """An item, and all that the documentation shows inside it."""
     yield shown
@@ -56,10 +69,11 @@ def walk(shown: Shown, around: tuple[object, ...] = ()) -> Iterator[Shown]:
         return
     for number in [*signatures.members(inner), *inner.get("impls", [])]:
         item = shown.crate.json["index"][str(number)]
+        if not item or has_doc(item, "hidden") or is_hidden_accessor(shown, item):
+            continue
         inherits = shown.kind in ("enum", "variant", "trait") or "impl" in item["inner"]
-        if (inherits or item["visibility"] == "public") and not has_doc(item, "hidden"):
-            if found := member(shown, item):
-                yield from walk(found, (*around, shown.identity))
+        if (inherits or item["visibility"] == "public") and (found := member(shown, item)):
+            yield from walk(found, (*around, shown.identity))
 
 
 def member(parent: Shown, item: Any) -> Shown | None:
@@ -80,8 +94,8 @@ def promised(directory: pathlib.Path) -> list[Shown]:
 
 
 def can_grow(shown: Shown) -> bool:
-    fields = (shown.crate.json["index"][str(it)] for it in signatures.members(shown.item["inner"].get("struct")))
-    return "non_exhaustive" in shown.item["attrs"] or any(field["visibility"] != "public" for field in fields)
+    has_private = any(field["visibility"] != "public" for field in fields(shown.crate, shown.item))
+    return has_private or "non_exhaustive" in shown.item["attrs"]
 
 
 def mentions(crate: signatures.Crate, value: Any) -> Iterator[Shown]:
@@ -105,7 +119,7 @@ def unexported(shown: Shown, exported: set[object]) -> list[Shown]:
     found = lacking(inner)
     if shown.kind == "impl" and inner["trait"]:
         # The documentation omits an implementation that involves a private type or trait.
-        if inner["blanket_impl"] or inner["is_synthetic"] or any(it.crate is shown.crate for it in found):
+        if inner["is_synthetic"] or any(it.crate is shown.crate for it in found):
             return []
         found += lacking([shown.crate.json["index"][str(number)]["inner"] for number in inner["items"]])
     return found

@@ -33,9 +33,16 @@ def read(file: pathlib.Path) -> dict[str, object]:
     return dict(crate.walk(crate.json["root"], "", True, ""))
 
 
+def unless_blanket(value: dict[str, Any]) -> dict[str, Any] | None:
+    """Drops the implementations that every type has. They are most of a description, and would fill gigabytes."""
+    return (
+        None if isinstance(value.get("inner"), dict) and value["inner"].get("impl", {}).get("blanket_impl") else value
+    )
+
+
 class Crate:
     def __init__(self, file: pathlib.Path) -> None:
-        self.file, self.json = file, json.loads(file.read_text())
+        self.file, self.json = file, json.loads(file.read_text(), object_hook=unless_blanket)
 
     def plain(self, value: Any) -> object:
         """Names a type without its module, so that it may move."""
@@ -69,7 +76,7 @@ class Crate:
         elif kind in ("constant", "static", "type_alias", "assoc_const", "assoc_type"):
             yield path, self.plain(inner["type"])
         elif kind == "impl" and inner["trait"]:
-            if not (inner["blanket_impl"] or inner["is_negative"]):
+            if not inner["is_negative"]:
                 yield f"{path} as {self.plain(inner['trait'])}", None
         elif kind in ("module", "struct", "enum", "variant", "trait", "impl"):
             if kind == "variant":

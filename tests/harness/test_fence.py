@@ -23,7 +23,10 @@ TODAY = {
     "dui_low": """
         #[derive(Clone)] #[non_exhaustive]
         pub struct Old { pub size: u8, pub field: u8, #[doc(hidden)] pub hidden: u8, private: u8 }
-        impl Old { pub fn size() {} pub(crate) fn private() {} #[doc(hidden)] pub fn hidden() {} }
+        impl Old { pub fn size() {} pub(crate) fn private() {} #[doc(hidden)] pub fn plumbing() {} }
+        impl Old { pub fn hidden() {} }
+        macro_rules! accessors { () => { impl Old { pub fn set_hidden() {} pub fn set_size() {} } } }
+        accessors!();
         #[doc(hidden)] impl Old { pub fn in_hidden_block() {} }
         #[non_exhaustive] pub enum Kind { First, Second, #[doc(hidden)] Hidden }
         pub trait Job { fn provided() {} }
@@ -77,6 +80,7 @@ class Fence(unittest.TestCase):
 
     def test_a_lower_crate_shows_nothing_new(self) -> None:
         new = "Old::field Old::size() Kind::Second Job::provided() revealed() GLOBBED lifted() Duration"
+        new += " Old::hidden() Old::set_size()"
         self.reports(" is new", [f"dui_low::{name}" for name in new.split()])
 
     def test_a_new_type_can_grow(self) -> None:
