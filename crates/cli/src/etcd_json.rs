@@ -74,13 +74,8 @@ pub(crate) struct Lease {
 
 /// The `key` and the `range_end` for all keys that begin with `prefix`.
 pub(crate) fn prefix_range(prefix: &[u8]) -> (Binary, Binary) {
-    let key = if prefix.is_empty() { &[0] } else { prefix };
-    let end = match prefix.iter().rposition(|byte| *byte < u8::MAX) {
-        Some(last) => [&prefix[..last], &[prefix[last] + 1]].concat(),
-        // This end stands for "no end".
-        None => vec![0],
-    };
-    (Binary(key.into()), Binary(end))
+    let (key, end) = dui_node::kv::prefix_range(prefix);
+    (Binary(key), Binary(end))
 }
 
 pub(crate) fn number<'de, D: Deserializer<'de>>(from: D) -> Result<i64, D::Error> {
@@ -89,22 +84,4 @@ pub(crate) fn number<'de, D: Deserializer<'de>>(from: D) -> Result<i64, D::Error
 
 pub(crate) fn bytes<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
     Ok(Binary::deserialize(from)?.0)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_prefix_of_any_bytes_has_an_end() {
-        for (prefix, key, end) in [
-            (&b"a/"[..], &b"a/"[..], &b"a0"[..]),
-            (b"a\xff", b"a\xff", b"b"),
-            (b"\xff", b"\xff", b"\0"),
-            (b"", b"\0", b"\0"),
-        ] {
-            let expected = (Binary(key.into()), Binary(end.into()));
-            assert_eq!(prefix_range(prefix), expected);
-        }
-    }
 }

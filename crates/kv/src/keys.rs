@@ -1,5 +1,8 @@
 //! Keys: the key or key range that a request refers to.
 
+/// No key is empty, so none is lower than this one.
+pub(crate) const LOWEST: &[u8] = &[0];
+
 /// One key, or a range of keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keys<'a> {
@@ -46,9 +49,34 @@ impl<'a> Keys<'a> {
     }
 }
 
+/// The `key` and the `range_end` of a request for all keys that begin with `prefix`.
+#[doc(hidden)]
+pub fn prefix_range(prefix: &[u8]) -> (Vec<u8>, Vec<u8>) {
+    let end = prefix_end(prefix).unwrap_or_else(|| vec![0]);
+    (prefix.max(LOWEST).into(), end)
+}
+
+/// The first key after all keys that begin with `prefix`, if there is one.
+pub(crate) fn prefix_end(prefix: &[u8]) -> Option<Vec<u8>> {
+    let last = prefix.iter().rposition(|byte| *byte < u8::MAX)?;
+    Some([&prefix[..last], &[prefix[last] + 1]].concat())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_prefix_of_any_bytes_has_an_end() {
+        for (prefix, key, end) in [
+            (&b"a/"[..], &b"a/"[..], &b"a0"[..]),
+            (b"a\xff", b"a\xff", b"b"),
+            (b"\xff", b"\xff", b"\0"),
+            (b"", b"\0", b"\0"),
+        ] {
+            assert_eq!(prefix_range(prefix), (key.into(), end.into()));
+        }
+    }
 
     #[test]
     fn a_key_a_prefix_and_all_keys_are_written_as_in_etcd() {

@@ -36,7 +36,7 @@ pub use auth::{
 };
 pub use clock::Clock;
 pub use error::Error;
-pub use keys::Keys;
+pub use keys::{Keys, prefix_range};
 pub use limits::{Limits, REQUEST_BYTES_MAX};
 pub use nesting::NESTING_MAX;
 pub use query::{Answer, Pieces, Query};

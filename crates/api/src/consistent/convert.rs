@@ -1,7 +1,7 @@
 //! Conversion: from the types of the store to the types of this API, and back.
 
 use dui_client::{Code, ConsistentEntry};
-use dui_kv::{RangeRequest, Record};
+use dui_kv::{RangeRequest, Record, prefix_range};
 
 use crate::exchange::refusal::Refusal;
 use crate::shared::entry_json::value_bytes;
@@ -63,23 +63,11 @@ pub(super) fn lease(id: &str) -> Result<i64, Refusal> {
     })
 }
 
-/// Returns the range of all keys with this prefix, as an inclusive start and an exclusive end.
-pub(crate) fn keys(prefix: &str) -> (Vec<u8>, Vec<u8>) {
-    let first = prefix.as_bytes().to_vec();
-    let mut end = first.clone();
-    match end.last_mut() {
-        // This cannot overflow, because the byte 255 never occurs in UTF-8.
-        Some(last) => *last += 1,
-        None => return (vec![0], vec![0]),
-    }
-    (first, end)
-}
-
 /// Builds a request that reads `key`. If `is_prefix` is true, the request reads all
 /// keys that begin with `key`.
 pub(super) fn range(key: &str, is_prefix: bool) -> RangeRequest {
     let (key, range_end) = match is_prefix {
-        true => keys(key),
+        true => prefix_range(key.as_bytes()),
         false => (key.into(), Vec::new()),
     };
     RangeRequest {
@@ -107,14 +95,6 @@ mod tests {
                 "{bad}"
             );
         }
-    }
-
-    #[test]
-    fn a_prefix_ends_before_the_next_text() {
-        assert_eq!(keys("a/"), (b"a/".to_vec(), b"a0".to_vec()));
-        assert_eq!(keys(""), (vec![0], vec![0]));
-        let (first, end) = keys("\u{10ffff}");
-        assert!(first < end);
     }
 
     #[test]

@@ -1,11 +1,11 @@
 //! Pages: lists consistent entries page by page. All pages show the same revision.
 
 use dui_client::{Binary, Code, ConsistentList};
-use dui_kv::RangeRequest;
+use dui_kv::{RangeRequest, prefix_range};
 use serde::{Deserialize, Serialize};
 
 use super::call::unread;
-use super::convert::{entry, json_bytes, keys, number};
+use super::convert::{entry, json_bytes, number};
 use crate::app::App;
 use crate::exchange::in_flight::InFlight;
 use crate::exchange::listing::{self, PAGE_BYTES};
@@ -86,7 +86,7 @@ pub(super) async fn page(
 
 /// Builds the first range request for the page. Also returns the prefix of the listing.
 fn first_range(wanted: Wanted) -> Result<(RangeRequest, String), Refusal> {
-    let (key, range_end) = keys(&wanted.prefix);
+    let (key, range_end) = prefix_range(wanted.prefix.as_bytes());
     let mut range = RangeRequest {
         key,
         range_end,

@@ -10,13 +10,13 @@ use std::fmt;
 use std::str::FromStr;
 
 use dui_client::{ChangeKind, Code, ConsistentChange, Revision};
-use dui_kv::{Record, WatchCreateRequest};
+use dui_kv::{Record, WatchCreateRequest, prefix_range};
 use dui_node::Consumer;
 use dui_node::service::{Error, Items, Watched};
 use futures_util::StreamExt;
 
 use crate::app::App;
-use crate::consistent::convert::{entry, json_bytes, keys, number};
+use crate::consistent::convert::{entry, json_bytes, number};
 use crate::consistent::unread;
 use crate::exchange::refusal::Refusal;
 
@@ -86,7 +86,7 @@ impl ConsistentFeed {
         prefix: String,
         place: Option<Place>,
     ) -> Result<Self, Refusal> {
-        let (key, range_end) = keys(&prefix);
+        let (key, range_end) = prefix_range(prefix.as_bytes());
         let request = WatchCreateRequest {
             key,
             range_end,

@@ -4,10 +4,7 @@ use std::sync::Arc;
 
 use prost::Message;
 
-use crate::keys::Keys;
-
-/// No key is empty, so none is lower than this one.
-const LOWEST: &[u8] = &[0];
+use crate::keys::{Keys, LOWEST, prefix_end};
 
 /// The keys from `start` up to, but without, `end`.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -24,10 +21,9 @@ pub struct Span {
 impl Span {
     /// The keys that begin with `prefix`.
     pub fn prefix(prefix: &[u8]) -> Self {
-        let last = prefix.iter().rposition(|byte| *byte < u8::MAX);
         Self {
             start: prefix.max(LOWEST).into(),
-            end: last.map_or_else(Vec::new, |at| [&prefix[..at], &[prefix[at] + 1]].concat()),
+            end: prefix_end(prefix).unwrap_or_default(),
         }
     }
 

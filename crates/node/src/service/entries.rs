@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use dui_kv::{
     Adoption, AlarmAction, Body, Change, DeleteRangeRequest, Header, Keys, Limits, Operation,
-    PutRequest, Query, Range, RangeRequest, Record, RequestOp, Response, TxnRequest,
+    PutRequest, Query, Range, RangeRequest, Record, RequestOp, Response, TxnRequest, prefix_range,
 };
 use prost::Message;
 use tokio::time::timeout;
@@ -30,7 +30,7 @@ impl Service {
 
     /// All entries whose keys begin with `prefix`, and the revision at which they were read.
     pub async fn list(&self, prefix: impl Into<Vec<u8>>) -> Result<(Vec<Record>, i64), Error> {
-        let (key, range_end) = keys_with(prefix.into());
+        let (key, range_end) = prefix_range(&prefix.into());
         let request = RangeRequest {
             key,
             range_end,
@@ -397,15 +397,6 @@ pub(super) fn put(key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>, lease: i64
     }
 }
 
-/// The `key` and the `range_end` that cover all keys with this prefix.
-pub(super) fn keys_with(prefix: Vec<u8>) -> (Vec<u8>, Vec<u8>) {
-    let end = match prefix.iter().rposition(|byte| *byte < u8::MAX) {
-        Some(last) => [&prefix[..last], &[prefix[last] + 1]].concat(),
-        None => vec![0],
-    };
-    (if prefix.is_empty() { vec![0] } else { prefix }, end)
-}
-
 fn txn_in(change: &Change) -> Option<&TxnRequest> {
     match change {
         Change::Txn(txn) => Some(txn),
@@ -450,12 +441,5 @@ mod tests {
         assert!(is_serializable(&txn(vec![read(true)], vec![read(true)])));
         assert!(!is_serializable(&txn(vec![read(true)], vec![read(false)])));
         assert!(!is_serializable(&txn(Vec::new(), Vec::new())));
-    }
-
-    #[test]
-    fn a_prefix_can_have_any_bytes() {
-        assert_eq!(keys_with(vec![7, 255]), (vec![7, 255], vec![8]));
-        assert_eq!(keys_with(vec![255]), (vec![255], vec![0]));
-        assert_eq!(keys_with(Vec::new()), (vec![0], vec![0]));
     }
 }

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use dui_kv::{Keys, RangeRequest, Record, Store};
+use dui_kv::{Keys, RangeRequest, Record, Store, prefix_range};
 use dui_managers::ids::ClusterId;
 
 use crate::managers::ManagersState;
@@ -18,11 +18,10 @@ use crate::service::error::Error;
 
 /// A request that reads the keys of all clients in one queue.
 pub(crate) fn places(name: &[u8]) -> RangeRequest {
+    let (key, range_end) = prefix_range(&[name, b"/"].concat());
     RangeRequest {
-        key: [name, b"/"].concat(),
-        // In ASCII, the character `0` comes directly after `/`. So the range covers all
-        // keys with the prefix `NAME/`.
-        range_end: [name, b"0"].concat(),
+        key,
+        range_end,
         ..RangeRequest::default()
     }
 }

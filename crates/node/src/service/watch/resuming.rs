@@ -3,13 +3,12 @@
 use std::collections::VecDeque;
 use std::fmt;
 
-use dui_kv::{Event, Keys, WatchCreateRequest};
+use dui_kv::{Event, Keys, WatchCreateRequest, prefix_range};
 use futures_util::StreamExt;
 use tokio::time::{Instant, sleep};
 
 use super::messages::Watched;
 use crate::service::access::{Service, TIME_MAX};
-use crate::service::entries::keys_with;
 use crate::service::error::Error;
 use crate::service::forward::older::Items;
 use crate::service::route::PAUSE_MAX;
@@ -37,7 +36,7 @@ impl Service {
         prefix: impl Into<Vec<u8>>,
         start_revision: i64,
     ) -> Result<Watch, Error> {
-        let (key, range_end) = keys_with(prefix.into());
+        let (key, range_end) = prefix_range(&prefix.into());
         self.watch_range(WatchCreateRequest {
             key,
             range_end,
