@@ -14,6 +14,8 @@ mod auth;
 mod check;
 mod clock;
 mod error;
+#[doc(hidden)]
+pub mod etcd_file;
 mod keys;
 mod leases;
 mod length;

@@ -5,22 +5,19 @@
 //! store. So a slow client does not delay any writes. `dui restore` reads such files, whether
 //! etcd or dui has written them.
 
-mod bolt;
-mod buckets;
-mod file;
 mod pages;
 mod read;
 #[cfg(test)]
 mod tests;
 
 use bytes::Bytes;
+use dui_kv::etcd_file::File;
 use dui_kv::{Header, Level, Store};
 use futures_util::{TryStreamExt, stream};
 use prost::Message;
 use ring::digest::{Context, SHA256};
 use tonic::Status;
 
-use self::file::File;
 pub use self::pages::{BadSnapshot, is_snapshot};
 pub use self::read::{SnapshotContent, SnapshotFile};
 use crate::codec::Responses;

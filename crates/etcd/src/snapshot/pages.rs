@@ -1,11 +1,11 @@
-//! Pages: reads the trees of a bbolt file. The module `bolt` describes the format.
+//! Pages: reads the trees of a bbolt file. `dui_kv::etcd_file::bolt` describes the format.
 //!
 //! The file may be damaged or hostile. Each page is read at most once, so the time is bounded by
 //! the length of the file, and the memory by its largest page.
 
 use std::io::{self, Read, Seek, SeekFrom};
 
-use super::bolt::{BRANCH, BUCKET, HEADER_BYTES, LEAF, MAGIC, VERSION, checksum};
+use dui_kv::etcd_file::bolt::{BRANCH, BUCKET, HEADER_BYTES, LEAF, MAGIC, VERSION, checksum};
 
 /// The bytes of a meta page that matter: the header, the fields, and their checksum.
 pub(super) const META_BYTES: usize = 80;

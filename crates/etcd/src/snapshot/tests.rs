@@ -5,14 +5,14 @@
 use std::collections::BTreeSet;
 use std::io::Cursor;
 
+use dui_kv::etcd_file::NAMES;
+use dui_kv::etcd_file::bolt::{self, PAGE_BYTES, Pages, Tree};
 use dui_kv::{
     Auth, Change, Command, CompactionRequest, DeleteRangeRequest, Entry, Keys, LeaseGrantRequest,
     Permission, PermissionType, PutRequest, Role, User,
 };
 use ring::digest::digest;
 
-use super::bolt::{self, PAGE_BYTES, Pages, Tree};
-use super::buckets::NAMES;
 use super::*;
 
 /// A file, and the ids of the pages that were read.

@@ -8,11 +8,12 @@ use std::borrow::Cow;
 use std::iter;
 use std::sync::Arc;
 
-use dui_kv::{AllVersions, Auth, Record, Store};
 use prost::Message;
 
+use crate::{AllVersions, Auth, Record, Store};
+
 /// The names of all buckets, sorted.
-pub(super) const NAMES: [&str; 10] = [
+pub const NAMES: [&str; 10] = [
     "alarm",
     "auth",
     "authRoles",

@@ -6,10 +6,9 @@
 
 use std::mem;
 
-use dui_kv::Store;
-
 use super::bolt::{self, PAGE_BYTES, Pages, Tree};
 use super::buckets::{Buckets, NAMES};
+use crate::Store;
 
 /// The target size of one chunk (*part*) of the file, in bytes. A part ends as soon as it
 /// has at least this size.
@@ -17,7 +16,7 @@ const PART_BYTES: usize = 256 * 1_024;
 
 /// An iterator over the parts of a file.
 #[derive(Debug)]
-pub(super) struct File {
+pub struct File {
     length: u64,
     head: Option<Vec<u8>>,
     trees: Trees,
@@ -26,7 +25,7 @@ pub(super) struct File {
 impl File {
     /// Runs the first pass, which finds the root page and the file length. For a million
     /// keys, this takes seconds.
-    pub(super) fn new(store: &Store) -> Self {
+    pub fn new(store: &Store) -> Self {
         let mut trees = Trees::new(Buckets::new(store));
         trees.by_ref().for_each(drop);
         let pages = trees.pages.count();
@@ -38,7 +37,7 @@ impl File {
     }
 
     /// The length of all parts together.
-    pub(super) fn length(&self) -> u64 {
+    pub fn length(&self) -> u64 {
         self.length
     }
 }

@@ -14,25 +14,25 @@
 
 use std::mem;
 
-pub(super) const PAGE_BYTES: usize = 4_096;
+pub const PAGE_BYTES: usize = 4_096;
 /// The id of the page that contains the list of free pages. This list is empty.
 const FREE_PAGES: u64 = 2;
-pub(super) const MAGIC: u32 = 0xed0c_daed;
-pub(super) const VERSION: u32 = 2;
+pub const MAGIC: u32 = 0xed0c_daed;
+pub const VERSION: u32 = 2;
 
 /// Size of the header of a page. The header of each item has the same size.
-pub(super) const HEADER_BYTES: usize = 16;
+pub const HEADER_BYTES: usize = 16;
 /// The flag that marks an item whose value is a bucket.
-pub(super) const BUCKET: u64 = 1;
+pub const BUCKET: u64 = 1;
 
 /// The kinds of pages.
-pub(super) const BRANCH: u16 = 1;
-pub(super) const LEAF: u16 = 2;
+pub const BRANCH: u16 = 1;
+pub const LEAF: u16 = 2;
 const HEAD: u16 = 4;
 const FREE: u16 = 16;
 
 /// Creates the first pages of the file: two meta pages and the list of free pages.
-pub(super) fn head(root: u64, all_pages: u64) -> Vec<u8> {
+pub fn head(root: u64, all_pages: u64) -> Vec<u8> {
     let mut pages = Pages::default();
     // Write two meta pages with different version numbers. Bbolt keeps two meta pages, so
     // that one page is still valid if a crash damages the other page.
@@ -50,7 +50,7 @@ pub(super) fn head(root: u64, all_pages: u64) -> Vec<u8> {
 }
 
 /// FNV-1a with 64 bits.
-pub(super) fn checksum(bytes: &[u8]) -> u64 {
+pub fn checksum(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
         (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
     })
@@ -58,7 +58,7 @@ pub(super) fn checksum(bytes: &[u8]) -> u64 {
 
 /// Writes pages.
 #[derive(Debug, Default)]
-pub(super) struct Pages {
+pub struct Pages {
     /// The bytes that [`Self::take`] has not returned yet.
     bytes: Vec<u8>,
     /// The id of the next page.
@@ -67,7 +67,7 @@ pub(super) struct Pages {
 
 impl Pages {
     /// Creates a writer that starts at the first page after the [`head`].
-    pub(super) fn behind_head() -> Self {
+    pub fn behind_head() -> Self {
         Self {
             bytes: Vec::new(),
             next: FREE_PAGES + 1,
@@ -75,7 +75,7 @@ impl Pages {
     }
 
     /// How many pages the file has so far, including the head.
-    pub(super) fn count(&self) -> u64 {
+    pub fn count(&self) -> u64 {
         self.next
     }
 
@@ -84,7 +84,7 @@ impl Pages {
         self.bytes.len()
     }
 
-    pub(super) fn take(&mut self) -> Vec<u8> {
+    pub fn take(&mut self) -> Vec<u8> {
         mem::take(&mut self.bytes)
     }
 
@@ -108,11 +108,11 @@ impl Pages {
 /// A writer for one B+ tree. For each level of the tree, the vector holds the tree node that is not
 /// written yet. The leaf level comes first.
 #[derive(Debug, Default)]
-pub(super) struct Tree(Vec<Node>);
+pub struct Tree(Vec<Node>);
 
 impl Tree {
     /// Adds an item. Its key must be greater than all earlier keys.
-    pub(super) fn add(&mut self, key: &[u8], value: &[u8], pages: &mut Pages) {
+    pub fn add(&mut self, key: &[u8], value: &[u8], pages: &mut Pages) {
         self.insert(
             0,
             Item {
@@ -137,7 +137,7 @@ impl Tree {
     }
 
     /// Writes the unfinished nodes. Returns the id of the root page.
-    pub(super) fn finish(mut self, pages: &mut Pages) -> u64 {
+    pub fn finish(mut self, pages: &mut Pages) -> u64 {
         if self.0.is_empty() {
             self.0.push(Node::default());
         }
