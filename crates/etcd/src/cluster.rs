@@ -9,8 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dui_kv::{AlarmRequest, Change};
-use dui_node::NoAnswer;
-use dui_node::consistent::CLIENT_URL_QUERY;
+use dui_node::consistent::{CLIENT_URL_QUERY, member_id};
 use dui_node::core::{Member, MemberState, NodeId, Role};
 use prost::Message;
 use tokio::sync::mpsc;
@@ -34,14 +33,8 @@ impl Etcd {
     }
 }
 
-/// Converts a node id to an etcd member id. The member id is the upper 64 bits of the node id.
-/// Response headers contain the same member id.
-pub(crate) fn member_id(id: NodeId) -> u64 {
-    ((id.0 >> 64) as u64).max(1)
-}
-
 /// The voters, sorted by id.
-pub(crate) async fn voters(etcd: &Etcd) -> Result<Vec<NodeId>, Status> {
+async fn voters(etcd: &Etcd) -> Result<Vec<NodeId>, Status> {
     let leadership = etcd.handle().leader().await.map_err(stopped)?;
     let voters = leadership.news.map(|news| news.voters);
     Ok(voters.unwrap_or_default())
@@ -116,15 +109,6 @@ async fn ask_for_urls(etcd: &Etcd, members: Vec<NodeId>, own: Vec<u8>) {
         let url = answer.payload.unwrap_or_default();
         etcd.urls().note(answer.from, &url);
     }
-}
-
-/// Whether the member `id` reports that no API runs there.
-pub(crate) async fn lacks_api(etcd: &Etcd, id: NodeId) -> bool {
-    let asked = etcd
-        .handle()
-        .query(vec![id], CLIENT_URL_QUERY.into(), Vec::new(), QUERY_TIME);
-    let answers = asked.await.unwrap_or_default();
-    answers.iter().any(|it| it.payload == Err(NoAnswer::Nobody))
 }
 
 /// Tells other nodes the URL of this one, and learns those of the voters. Runs until the node stops.

@@ -32,9 +32,7 @@ impl Etcd {
     /// If the leader refuses the backup, the error gives the reason. Other errors are the
     /// same as for a client of etcd.
     pub async fn backup(&self) -> Result<Responses, Status> {
-        let method = methods::by_path(backup::PATH).method()?;
-        let requests = stream::iter([Ok::<_, Status>(Bytes::new())]);
-        self.open(method, Box::pin(requests), false).await
+        backup::backup(self, Bytes::new()).await
     }
 
     /// Watches keys until the stream is dropped. Each item is a `WatchResponse`.

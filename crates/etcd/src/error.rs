@@ -106,6 +106,7 @@ pub fn status(error: impl Into<Error>) -> Status {
         Error::ConnectionLost => Problem::ConnectionLost.status(),
         Error::Overloaded => Problem::TooManyRequests.status(),
         Error::Stopped => Problem::Stopped.status(),
+        Error::BadSuccessor => Problem::BadTransferee.status(),
         Error::Unsupported(why) => Status::failed_precondition(why),
         Error::LockLost => Status::unknown("election: not leader"),
         Error::Other { code, message } => Status::new(i32::from(code).into(), message),

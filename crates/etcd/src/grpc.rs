@@ -145,7 +145,7 @@ impl Etcd {
     }
 
     /// Serves requests that other nodes have forwarded. Runs until this node stops. Every node must
-    /// run this task. Otherwise backups fail, and nodes of older releases cannot serve their clients.
+    /// run this task. Otherwise nodes of older releases cannot serve their clients.
     pub async fn serve_tunnels(self) {
         self.tunnels().drive_here();
         tokio::join!(self.accept(), share_client_urls(&self));

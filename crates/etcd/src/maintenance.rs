@@ -3,23 +3,20 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use dui_kv::{AlarmAction, AlarmRequest, AlarmType, Change, Header, KvHash, Level};
-use dui_node::consistent::Place;
+use dui_kv::{AlarmAction, AlarmRequest, AlarmType, Change, Header, Level};
+use dui_node::consistent::{Place, member_id};
 use dui_node::core::NodeId;
 use prost::Message;
 use tokio::time::timeout;
 use tonic::Status;
 
 use crate::caller::client_of;
-use crate::cluster::{lacks_api, member_id, voters};
-use crate::codec::decode;
-use crate::error::{Problem, refused, status as failed};
+use crate::codec::{decode, encode};
+use crate::error::{Problem, status as failed};
 use crate::kv::write;
-use crate::proto::etcdserverpb::{
-    HashKvRequest, HashKvResponse, HashResponse, MoveLeaderRequest, StatusResponse,
-};
+use crate::proto::etcdserverpb::{HashKvRequest, HashKvResponse, HashResponse, StatusResponse};
 use crate::reply::Reply;
-use crate::service::{Etcd, apart};
+use crate::service::Etcd;
 
 /// The version of etcd whose clients this node serves. kubeadm and etcd's own client refuse old ones.
 pub(crate) const VERSION: &str = "3.6.0";
@@ -102,53 +99,23 @@ pub(crate) async fn alarm(etcd: &Etcd, request: Bytes) -> Result<Reply, Status> 
 
 /// Does nothing. The entries are in memory, so there is nothing to defragment.
 pub(crate) async fn defragment(etcd: &Etcd, _request: Bytes) -> Result<Bytes, Status> {
-    etcd.require(Level::Admin, "").await?;
+    let granted = etcd.service().require(Level::Admin, "").await;
+    granted.map_err(failed)?;
     Ok(Bytes::new())
 }
 
 pub(crate) async fn hash(etcd: &Etcd, _request: Bytes) -> Result<Bytes, Status> {
-    let (header, KvHash { hash, .. }) = hash_of(etcd, 0).await?;
-    Ok(HashResponse { header, hash }.encode_to_vec().into())
+    let hashed = etcd.service().hash_kv(HashKvRequest::default()).await;
+    let HashKvResponse { header, hash, .. } = hashed.map_err(failed)?;
+    Ok(encode(HashResponse { header, hash }))
 }
 
 pub(crate) async fn hash_kv(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
-    let HashKvRequest { revision } = decode(request)?;
-    let (header, hash) = hash_of(etcd, revision).await?;
-    let response = HashKvResponse {
-        header,
-        hash_revision: if revision > 0 {
-            revision
-        } else {
-            hash.revision
-        },
-        hash: hash.hash,
-        compact_revision: hash.compact_revision,
-    };
-    Ok(response.encode_to_vec().into())
-}
-
-/// Computes the hash of this node's copy of the store. For a million keys, this takes a second.
-async fn hash_of(etcd: &Etcd, revision: i64) -> Result<(Option<Header>, KvHash), Status> {
-    etcd.require(Level::Read, "").await?;
-    let header = etcd.header().await?;
-    let store = etcd.copy()?;
-    let hash = apart(move || store.hash(revision))
-        .await?
-        .map_err(refused)?;
-    let revision = hash.revision;
-    Ok((Some(Header { revision, ..header }), hash))
+    let hashed = etcd.service().hash_kv(decode(request)?).await;
+    hashed.map(encode).map_err(failed)
 }
 
 pub(crate) async fn move_leader(etcd: &Etcd, request: Bytes) -> Result<Bytes, Status> {
-    etcd.require(Level::Admin, "move").await?;
-    let MoveLeaderRequest { target_id } = decode(request)?;
-    let voters = voters(etcd).await?;
-    let successor = voters.into_iter().find(|id| member_id(*id) == target_id);
-    let successor = successor.ok_or_else(|| Problem::BadTransferee.status())?;
-    let moved = etcd.consistent().hand_over(successor).await;
-    if moved.is_err() && lacks_api(etcd, successor).await {
-        return Err(Problem::BadTransferee.status());
-    }
-    moved.map_err(failed)?;
-    Ok(Bytes::new())
+    let moved = etcd.service().move_leader(decode(request)?).await;
+    moved.map(|()| Bytes::new()).map_err(failed)
 }

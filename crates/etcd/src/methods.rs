@@ -1,5 +1,5 @@
 //! Methods: the table of all API methods. For each method, the table lists the required
-//! access level, the nodes that can serve it, and its handler function.
+//! access level and its handler function.
 
 use std::pin::Pin;
 
@@ -22,7 +22,6 @@ pub(crate) struct Method {
     /// The path in the JSON gateway, after `/v3/`. Empty if the gateway does not have the method.
     pub(crate) json: &'static str,
     pub(crate) access: Access,
-    pub(crate) needs: Needs,
     pub(crate) handler: Handler,
 }
 
@@ -48,17 +47,6 @@ pub enum Length {
     Long,
     /// The call is a stream. It can last for days.
     Stream,
-}
-
-/// Which node can carry out a method.
-#[derive(Clone, Copy)]
-pub(crate) enum Needs {
-    /// Any node. If the handler calls the service, the service finds the leader.
-    Nothing,
-    /// Any manager. Only managers have a copy of the entries.
-    Copy,
-    /// The leader.
-    Leader,
 }
 
 /// The function that carries out a method.
@@ -96,12 +84,11 @@ macro_rules! handler {
 }
 
 macro_rules! methods {
-    ($($path:literal, $json:literal, $access:ident, $needs:expr, $kind:ident $handler:path;)*) => {
+    ($($path:literal, $json:literal, $access:ident, $kind:ident $handler:path;)*) => {
         &[$(Method {
             path: $path,
             json: $json,
             access: Access::$access,
-            needs: $needs,
             handler: handler!($kind $handler),
         }),*]
     };
@@ -110,58 +97,58 @@ macro_rules! methods {
 /// All methods. The most frequently used methods come first, because the table is searched
 /// linearly.
 pub(crate) static METHODS: &[Method] = methods! {
-    "/etcdserverpb.KV/Range", "kv/range", Read, Needs::Nothing, Unary kv::range;
-    "/etcdserverpb.KV/Put", "kv/put", Write, Needs::Nothing, Unary kv::put;
-    "/etcdserverpb.KV/Txn", "kv/txn", Write, Needs::Nothing, Unary kv::txn;
-    "/etcdserverpb.KV/DeleteRange", "kv/deleterange", Write, Needs::Nothing, Unary kv::delete;
-    "/etcdserverpb.KV/RangeStream", "", Read, Needs::Nothing, Responses range_stream::range_stream;
-    "/etcdserverpb.KV/Compact", "kv/compaction", Write, Needs::Nothing, Long kv::compact;
-    "/etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive", Write, Needs::Nothing, Each lease::keep_alive;
-    "/etcdserverpb.Lease/LeaseGrant", "lease/grant", Write, Needs::Nothing, Unary lease::grant;
-    "/etcdserverpb.Lease/LeaseRevoke", "lease/revoke", Write, Needs::Nothing, Unary lease::revoke;
-    "/etcdserverpb.Lease/LeaseTimeToLive", "lease/timetolive", Read, Needs::Nothing, Unary lease::time_to_live;
-    "/etcdserverpb.Lease/LeaseLeases", "lease/leases", Read, Needs::Nothing, Unary lease::leases;
-    "/etcdserverpb.Watch/Watch", "watch", Read, Needs::Nothing, Stream watch::watch;
-    "/v3lockpb.Lock/Lock", "lock/lock", Write, Needs::Nothing, Long lock::lock;
-    "/v3lockpb.Lock/Unlock", "lock/unlock", Write, Needs::Nothing, Unary lock::unlock;
-    "/v3electionpb.Election/Campaign", "election/campaign", Write, Needs::Nothing, Long election::campaign;
-    "/v3electionpb.Election/Proclaim", "election/proclaim", Write, Needs::Nothing, Unary election::proclaim;
-    "/v3electionpb.Election/Leader", "election/leader", Read, Needs::Nothing, Unary election::leader;
-    "/v3electionpb.Election/Observe", "election/observe", Read, Needs::Nothing, Responses election::observe;
-    "/v3electionpb.Election/Resign", "election/resign", Write, Needs::Nothing, Unary election::resign;
-    "/etcdserverpb.Cluster/MemberList", "cluster/member/list", Read, Needs::Nothing, Unary cluster::member_list;
-    "/etcdserverpb.Maintenance/Status", "maintenance/status", Read, Needs::Nothing, Unary maintenance::status;
-    "/etcdserverpb.Maintenance/Alarm", "maintenance/alarm", Admin, Needs::Nothing, Unary maintenance::alarm;
-    "/etcdserverpb.Maintenance/Defragment", "maintenance/defragment", Admin, Needs::Nothing, Unary maintenance::defragment;
-    "/etcdserverpb.Maintenance/Hash", "maintenance/hash", Read, Needs::Copy, Long maintenance::hash;
-    "/etcdserverpb.Maintenance/HashKV", "maintenance/hashkv", Read, Needs::Copy, Long maintenance::hash_kv;
-    "/etcdserverpb.Maintenance/Snapshot", "maintenance/snapshot", Admin, Needs::Copy, Responses snapshot::snapshot;
-    "/etcdserverpb.Maintenance/MoveLeader", "maintenance/transfer-leadership", Admin, Needs::Leader, Unary maintenance::move_leader;
-    "/etcdserverpb.Auth/Authenticate", "auth/authenticate", Anyone, Needs::Nothing, Unary auth::authenticate;
-    "/etcdserverpb.Auth/AuthStatus", "auth/status", Anyone, Needs::Nothing, Unary auth::status;
-    "/etcdserverpb.Auth/AuthEnable", "auth/enable", Admin, Needs::Nothing, Unary auth::enable;
-    "/etcdserverpb.Auth/AuthDisable", "auth/disable", Admin, Needs::Nothing, Unary auth::disable;
-    "/etcdserverpb.Auth/UserAdd", "auth/user/add", Admin, Needs::Nothing, Unary auth::add_user;
-    "/etcdserverpb.Auth/UserGet", "auth/user/get", Read, Needs::Nothing, Unary auth::user;
-    "/etcdserverpb.Auth/UserList", "auth/user/list", Admin, Needs::Nothing, Unary auth::users;
-    "/etcdserverpb.Auth/UserDelete", "auth/user/delete", Admin, Needs::Nothing, Unary auth::delete_user;
-    "/etcdserverpb.Auth/UserChangePassword", "auth/user/changepw", Admin, Needs::Nothing, Unary auth::change_password;
-    "/etcdserverpb.Auth/UserGrantRole", "auth/user/grant", Admin, Needs::Nothing, Unary auth::grant_role;
-    "/etcdserverpb.Auth/UserRevokeRole", "auth/user/revoke", Admin, Needs::Nothing, Unary auth::revoke_role;
-    "/etcdserverpb.Auth/RoleAdd", "auth/role/add", Admin, Needs::Nothing, Unary auth::add_role;
-    "/etcdserverpb.Auth/RoleGet", "auth/role/get", Read, Needs::Nothing, Unary auth::role;
-    "/etcdserverpb.Auth/RoleList", "auth/role/list", Admin, Needs::Nothing, Unary auth::roles;
-    "/etcdserverpb.Auth/RoleDelete", "auth/role/delete", Admin, Needs::Nothing, Unary auth::delete_role;
-    "/etcdserverpb.Auth/RoleGrantPermission", "auth/role/grant", Admin, Needs::Nothing, Unary auth::grant_permission;
-    "/etcdserverpb.Auth/RoleRevokePermission", "auth/role/revoke", Admin, Needs::Nothing, Unary auth::revoke_permission;
-    "/dui.KV/Once", "", Write, Needs::Nothing, Unary once::once;
-    "/dui.KV/Adopt", "dui/adopt", Admin, Needs::Nothing, Unary kv::adopt;
-    "/dui.Lock/Wait", "", Write, Needs::Nothing, Long lock::wait;
-    "/dui.Lock/Look", "", Read, Needs::Nothing, Long lock::look;
-    "/dui.Lock/List", "", Read, Needs::Nothing, Long lock::list;
-    "/dui.Managers/Backup", "", Admin, Needs::Leader, Responses backup::backup;
-    "/grpc.health.v1.Health/Check", "", Anyone, Needs::Nothing, Unary health::check;
-    "/grpc.health.v1.Health/Watch", "", Read, Needs::Nothing, Responses health::watch;
+    "/etcdserverpb.KV/Range", "kv/range", Read, Unary kv::range;
+    "/etcdserverpb.KV/Put", "kv/put", Write, Unary kv::put;
+    "/etcdserverpb.KV/Txn", "kv/txn", Write, Unary kv::txn;
+    "/etcdserverpb.KV/DeleteRange", "kv/deleterange", Write, Unary kv::delete;
+    "/etcdserverpb.KV/RangeStream", "", Read, Responses range_stream::range_stream;
+    "/etcdserverpb.KV/Compact", "kv/compaction", Write, Long kv::compact;
+    "/etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive", Write, Each lease::keep_alive;
+    "/etcdserverpb.Lease/LeaseGrant", "lease/grant", Write, Unary lease::grant;
+    "/etcdserverpb.Lease/LeaseRevoke", "lease/revoke", Write, Unary lease::revoke;
+    "/etcdserverpb.Lease/LeaseTimeToLive", "lease/timetolive", Read, Unary lease::time_to_live;
+    "/etcdserverpb.Lease/LeaseLeases", "lease/leases", Read, Unary lease::leases;
+    "/etcdserverpb.Watch/Watch", "watch", Read, Stream watch::watch;
+    "/v3lockpb.Lock/Lock", "lock/lock", Write, Long lock::lock;
+    "/v3lockpb.Lock/Unlock", "lock/unlock", Write, Unary lock::unlock;
+    "/v3electionpb.Election/Campaign", "election/campaign", Write, Long election::campaign;
+    "/v3electionpb.Election/Proclaim", "election/proclaim", Write, Unary election::proclaim;
+    "/v3electionpb.Election/Leader", "election/leader", Read, Unary election::leader;
+    "/v3electionpb.Election/Observe", "election/observe", Read, Responses election::observe;
+    "/v3electionpb.Election/Resign", "election/resign", Write, Unary election::resign;
+    "/etcdserverpb.Cluster/MemberList", "cluster/member/list", Read, Unary cluster::member_list;
+    "/etcdserverpb.Maintenance/Status", "maintenance/status", Read, Unary maintenance::status;
+    "/etcdserverpb.Maintenance/Alarm", "maintenance/alarm", Admin, Unary maintenance::alarm;
+    "/etcdserverpb.Maintenance/Defragment", "maintenance/defragment", Admin, Unary maintenance::defragment;
+    "/etcdserverpb.Maintenance/Hash", "maintenance/hash", Read, Long maintenance::hash;
+    "/etcdserverpb.Maintenance/HashKV", "maintenance/hashkv", Read, Long maintenance::hash_kv;
+    "/etcdserverpb.Maintenance/Snapshot", "maintenance/snapshot", Admin, Responses snapshot::snapshot;
+    "/etcdserverpb.Maintenance/MoveLeader", "maintenance/transfer-leadership", Admin, Unary maintenance::move_leader;
+    "/etcdserverpb.Auth/Authenticate", "auth/authenticate", Anyone, Unary auth::authenticate;
+    "/etcdserverpb.Auth/AuthStatus", "auth/status", Anyone, Unary auth::status;
+    "/etcdserverpb.Auth/AuthEnable", "auth/enable", Admin, Unary auth::enable;
+    "/etcdserverpb.Auth/AuthDisable", "auth/disable", Admin, Unary auth::disable;
+    "/etcdserverpb.Auth/UserAdd", "auth/user/add", Admin, Unary auth::add_user;
+    "/etcdserverpb.Auth/UserGet", "auth/user/get", Read, Unary auth::user;
+    "/etcdserverpb.Auth/UserList", "auth/user/list", Admin, Unary auth::users;
+    "/etcdserverpb.Auth/UserDelete", "auth/user/delete", Admin, Unary auth::delete_user;
+    "/etcdserverpb.Auth/UserChangePassword", "auth/user/changepw", Admin, Unary auth::change_password;
+    "/etcdserverpb.Auth/UserGrantRole", "auth/user/grant", Admin, Unary auth::grant_role;
+    "/etcdserverpb.Auth/UserRevokeRole", "auth/user/revoke", Admin, Unary auth::revoke_role;
+    "/etcdserverpb.Auth/RoleAdd", "auth/role/add", Admin, Unary auth::add_role;
+    "/etcdserverpb.Auth/RoleGet", "auth/role/get", Read, Unary auth::role;
+    "/etcdserverpb.Auth/RoleList", "auth/role/list", Admin, Unary auth::roles;
+    "/etcdserverpb.Auth/RoleDelete", "auth/role/delete", Admin, Unary auth::delete_role;
+    "/etcdserverpb.Auth/RoleGrantPermission", "auth/role/grant", Admin, Unary auth::grant_permission;
+    "/etcdserverpb.Auth/RoleRevokePermission", "auth/role/revoke", Admin, Unary auth::revoke_permission;
+    "/dui.KV/Once", "", Write, Unary once::once;
+    "/dui.KV/Adopt", "dui/adopt", Admin, Unary kv::adopt;
+    "/dui.Lock/Wait", "", Write, Long lock::wait;
+    "/dui.Lock/Look", "", Read, Long lock::look;
+    "/dui.Lock/List", "", Read, Long lock::list;
+    "/dui.Managers/Backup", "", Admin, Responses backup::backup;
+    "/grpc.health.v1.Health/Check", "", Anyone, Unary health::check;
+    "/grpc.health.v1.Health/Watch", "", Read, Responses health::watch;
 };
 
 /// Methods of etcd that dui lacks, because a `dui` command does their job. Each entry has a path

@@ -21,7 +21,7 @@ const RENEWALS_PER_STREAM: usize = 64;
 impl OlderLeader for Tunnels {
     fn reach(&self, to: NodeId, method: Method) -> BoxFuture<'_, Result<(), Error>> {
         let kind = match method {
-            Method::Watch | Method::Renew => Kind::Streams,
+            Method::Watch | Method::Renew | Method::Snapshot | Method::Backup => Kind::Streams,
             _ => Kind::Calls,
         };
         Box::pin(async move { self.reach(to, kind).await.map_err(typed) })
@@ -55,6 +55,19 @@ impl OlderLeader for Tunnels {
         Box::pin(async move {
             let requests = requests.map_err(status).boxed();
             let opening = self.open(to, path(Method::Watch), &client, requests);
+            Ok(opening.await.map_err(typed)?.map_err(typed).boxed())
+        })
+    }
+
+    fn download<'a>(
+        &'a self,
+        to: NodeId,
+        method: Method,
+        client: Client<'a>,
+    ) -> BoxFuture<'a, Result<Items<Bytes>, Error>> {
+        Box::pin(async move {
+            let request = stream::iter([Ok(Bytes::new())]).boxed();
+            let opening = self.open(to, path(method), &client, request);
             Ok(opening.await.map_err(typed)?.map_err(typed).boxed())
         })
     }
@@ -108,13 +121,17 @@ fn path(method: Method) -> &'static str {
         Method::List => "/dui.Lock/List",
         Method::Watch => "/etcdserverpb.Watch/Watch",
         Method::Adopt => "/dui.KV/Adopt",
+        Method::Hash => "/etcdserverpb.Maintenance/HashKV",
+        Method::Snapshot => "/etcdserverpb.Maintenance/Snapshot",
+        Method::Backup => "/dui.Managers/Backup",
+        Method::MoveLeader => "/etcdserverpb.Maintenance/MoveLeader",
         // The leader answers that it does not know the method.
         _ => "/dui.Later/Method",
     }
 }
 
 /// The error that another node has sent as this status.
-pub(crate) fn typed(sent: Status) -> Error {
+fn typed(sent: Status) -> Error {
     let text = sent.message().to_owned();
     if sent.code() == Code::FailedPrecondition && Failure::NoLeader(text.clone()).is_unsupported() {
         return Error::Unsupported(text);
@@ -145,7 +162,10 @@ mod tests {
 
     #[test]
     fn every_method_that_an_older_leader_gets_has_a_path() {
-        for method in (1..Method::Rights as i32).flat_map(Method::try_from) {
+        use Method::{Accounts, Administer, Command, Login, Rights};
+        let all = (1..).map_while(|number| Method::try_from(number).ok());
+        for method in all.filter(|it| ![Rights, Login, Accounts, Administer, Command].contains(it))
+        {
             assert!(
                 crate::methods::by_path(path(method)).method().is_ok(),
                 "{method:?}"

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use dui_kv::{Body, Header, Level, Limits, Response, Store};
+use dui_kv::{Body, Header, Limits, Response};
 use dui_node::consistent::Consistent;
 use dui_node::service::{Identity, Sender, Service};
 use dui_node::{Budget, Consumer, Handle, HandleError};
@@ -15,7 +15,7 @@ use tonic::Status;
 
 use crate::caller::{Caller, forwarded};
 use crate::client_urls::ClientUrls;
-use crate::error::{Problem, status};
+use crate::error::Problem;
 use crate::tunnels::Tunnels;
 
 /// The longest time to wait for a leader and a response.
@@ -129,12 +129,6 @@ impl Etcd {
         }
     }
 
-    /// Refuses a client that lacks `level` for any key. See [`Service::require`].
-    pub(crate) async fn require(&self, level: Level, command: &str) -> Result<(), Status> {
-        let granted = self.service.require(level, command).await;
-        granted.map(drop).map_err(status)
-    }
-
     /// Returns a handle whose requests wait this long for their answers.
     pub(crate) fn with_timeout(self, timeout: Duration) -> Self {
         Self {
@@ -215,12 +209,6 @@ impl Etcd {
         let body = Body::Done;
         Ok(Response { revision, body }.encode(&header).into())
     }
-
-    /// Returns this node's own copy of the store. Only managers have a copy.
-    pub(crate) fn copy(&self) -> Result<Store, Status> {
-        let copy = self.consistent().copy();
-        copy.ok_or_else(|| Problem::NotLeader.status())
-    }
 }
 
 impl fmt::Debug for Etcd {
@@ -232,14 +220,4 @@ impl fmt::Debug for Etcd {
 /// The error for a client whose request reaches a stopped node.
 pub(crate) fn stopped(_: HandleError) -> Status {
     Problem::Stopped.status()
-}
-
-/// Runs long work on another thread, so that other requests need not wait.
-pub(crate) async fn apart<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, Status> {
-    // If the task returns no result, the runtime has shut down. That means that the node
-    // has stopped, too.
-    let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(|_| Problem::Stopped.status())
 }

@@ -1,5 +1,5 @@
 //! Tunnels: HTTP/2 connections over which this node sends requests to other nodes. They carry
-//! maintenance calls, and all requests for a leader of an [older](crate::older) release.
+//! requests for a leader of an [older](crate::older) release, and a worker's call for the status.
 //!
 //! A node has at most two connections to each node that it calls: one for unary requests, and one
 //! for streaming calls. Each request carries the credentials of its client.

@@ -2,21 +2,27 @@
 
 #![allow(clippy::unwrap_used)]
 
-use std::io::Read;
+use std::io::{Cursor, Read};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use dui_etcd::{
-    ClientPort, Etcd, LIST, LOOK, Login, Looked, Queue, Queues, Settings, Standing, WAIT, Wanted,
+    ClientPort, Etcd, LIST, LOOK, Login, Looked, Queue, Queues, Settings, SnapshotFile, Standing,
+    WAIT, Wanted,
 };
 use dui_kv::{
-    LeaseRevokeRequest, Operation, PutRequest, RangeRequest, RequestId, RequestOp, TxnRequest,
+    AuthError, LeaseRevokeRequest, Level, Operation, PutRequest, RangeRequest, RequestId,
+    RequestOp, TxnRequest,
 };
+use dui_node::consensus::backup::Backup;
 use dui_node::core::Role;
+use dui_node::service::Error;
 use dui_node::{Node, Options, Port, Provider};
 use flate2::Compression;
 use flate2::read::GzEncoder;
+use futures_util::TryStreamExt;
 use http::Request;
 use http_body_util::{BodyExt, Full};
 use prost::Message;
@@ -33,6 +39,14 @@ struct TestNode {
 
 impl TestNode {
     async fn start(cluster: &str, join: &[SocketAddr], change: impl FnOnce(&mut Options)) -> Self {
+        Self::serving(Self::without_api(cluster, join, change).await)
+    }
+
+    async fn without_api(
+        cluster: &str,
+        join: &[SocketAddr],
+        change: impl FnOnce(&mut Options),
+    ) -> Node {
         let join = join.iter().copied().map(Into::into);
         let mut options = Options {
             cluster: format!("etcd-{cluster}-{}", std::process::id())
@@ -46,7 +60,10 @@ impl TestNode {
             ..Options::default()
         };
         change(&mut options);
-        let node = Node::start(options).await.unwrap();
+        Node::start(options).await.unwrap()
+    }
+
+    fn serving(node: Node) -> Self {
         let settings = Settings {
             client_port: Box::new(|| ClientPort {
                 number: 7_777,
@@ -65,7 +82,13 @@ impl TestNode {
     /// Starts a manager that leads, and a worker that knows this manager.
     async fn pair(cluster: &str) -> [Self; 2] {
         let manager = Self::start(cluster, &[], |_| {}).await;
-        let join = [manager.node.peer_address()];
+        let worker = Self::worker_of(cluster, &manager.node).await;
+        [manager, worker]
+    }
+
+    /// Starts a worker, and waits until `manager` answers it.
+    async fn worker_of(cluster: &str, manager: &Node) -> Self {
+        let join = [manager.peer_address()];
         let worker = Self::start(cluster, &join, |options| options.role = Role::Worker).await;
         let range = RangeRequest {
             key: b"foo".into(),
@@ -78,7 +101,7 @@ impl TestNode {
             while worker.etcd.unary(path, range.clone()).await.is_err() {}
         };
         timeout(DEADLINE, is_led).await.expect("a leader in time");
-        [manager, worker]
+        worker
     }
 
     /// Sends a request to the JSON gateway, and returns the response.
@@ -119,6 +142,84 @@ async fn a_worker_serves_clients_as_the_leader_does() {
         let members = node.post("/v3/cluster/member/list", "{}").await;
         assert_has(&members, r#""clientURLs":["http://127.0.0.1:7777"]"#);
     }
+}
+
+/// Starts a leader without the API, with more data than a link buffers, and its worker.
+async fn embedded_pair(cluster: &str) -> (Node, TestNode) {
+    let leader = TestNode::without_api(cluster, &[], |_| {}).await;
+    let worker = TestNode::worker_of(cluster, &leader).await;
+    let service = leader.handle().service().with_timeout(DEADLINE);
+    for key in 1..=10_u8 {
+        service.put([key], vec![key; 200 << 10]).await.unwrap();
+    }
+    (leader, worker)
+}
+
+#[tokio::test]
+async fn a_leader_without_the_api_answers_the_maintenance_calls() {
+    let (leader, worker) = embedded_pair("maintenance").await;
+    let store = leader.handle().consistent().copy().unwrap();
+    let hash = store.hash(0).unwrap().hash;
+    for path in ["/v3/maintenance/hash", "/v3/maintenance/hashkv"] {
+        assert_has(&worker.post(path, "{}").await, &format!(r#""hash":{hash}"#));
+    }
+
+    let pieces: Vec<_> = worker
+        .etcd
+        .backup()
+        .await
+        .unwrap()
+        .try_collect()
+        .await
+        .unwrap();
+    assert!(pieces.iter().all(|piece| piece.len() < 500_000));
+    let backup = Backup::decode(&pieces.concat()).unwrap();
+    assert_eq!(backup.state.kv().hash(0).unwrap().hash, hash);
+
+    let mut file = Vec::new();
+    for line in worker.post("/v3/maintenance/snapshot", "{}").await.lines() {
+        let response: serde_json::Value = serde_json::from_str(line).unwrap();
+        let blob = response["result"]["blob"].as_str().unwrap();
+        file.extend(BASE64_STANDARD.decode(blob).unwrap());
+    }
+    let snapshot = SnapshotFile(Cursor::new(file)).read(drop).unwrap();
+    assert!(snapshot.has_hash);
+    assert_eq!(snapshot.store.revision(), store.revision());
+
+    let moved = worker.post("/v3/maintenance/transfer-leadership", r#"{"targetID":"1"}"#);
+    assert_has(&moved.await, "etcdserver: bad leader transferee");
+}
+
+#[tokio::test]
+async fn a_leader_without_the_api_judges_the_maintenance_calls() {
+    let (leader, worker) = embedded_pair("judged").await;
+    let (service, denied) = (
+        worker.etcd.service(),
+        Some(Error::Denied(AuthError::Forbidden)),
+    );
+    leader.handle().set_forwarded_role(Level::Write);
+    assert_eq!(service.backup().await.err(), denied);
+    assert_eq!(service.snapshot().await.err(), denied);
+    assert_eq!(service.move_leader(Default::default()).await.err(), denied);
+    leader.handle().set_forwarded_role(Level::Read);
+    service.hash_kv(Default::default()).await.unwrap();
+    leader.handle().set_forwarded_role(Level::None);
+    let refused = service.hash_kv(Default::default()).await.unwrap_err();
+    assert!(refused.denial().is_some(), "{refused}");
+}
+
+#[tokio::test]
+async fn an_unread_backup_delays_nobody_and_fails_if_the_leader_stops() {
+    let (leader, worker) = embedded_pair("unread-backup").await;
+    let service = worker.etcd.service();
+    let unread = service.backup().await.unwrap();
+    let other = service.backup().await.unwrap().try_collect::<Vec<_>>();
+    timeout(DEADLINE, other).await.unwrap().unwrap();
+    service.put("k", "v").await.unwrap();
+    leader.stop().await;
+    // The file is cut off, because the leader has not sent far ahead of the reader.
+    let rest = timeout(DEADLINE, unread.try_collect::<Vec<_>>()).await;
+    assert_eq!(rest.unwrap().err(), Some(Error::ConnectionLost));
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! Etcdserverpb: the messages for members, maintenance, logins, users and roles.
 
 use dui_kv::{Header, Permission};
+pub(crate) use dui_node::service::maintenance::{HashKvRequest, HashKvResponse, SnapshotResponse};
 use prost::Message;
 
 // --- cluster ---
@@ -70,46 +71,6 @@ pub(crate) struct HashResponse {
     pub(crate) header: Option<Header>,
     #[prost(uint32, tag = "2")]
     pub(crate) hash: u32,
-}
-
-#[derive(Clone, Copy, PartialEq, Message)]
-pub(crate) struct HashKvRequest {
-    /// The last revision that the hash covers. 0 means the newest revision.
-    #[prost(int64, tag = "1")]
-    pub(crate) revision: i64,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct HashKvResponse {
-    #[prost(message, optional, tag = "1")]
-    pub(crate) header: Option<Header>,
-    #[prost(uint32, tag = "2")]
-    pub(crate) hash: u32,
-    #[prost(int64, tag = "3")]
-    pub(crate) compact_revision: i64,
-    #[prost(int64, tag = "4")]
-    pub(crate) hash_revision: i64,
-}
-
-/// A part of a snapshot.
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct SnapshotResponse {
-    #[prost(message, optional, tag = "1")]
-    pub(crate) header: Option<Header>,
-    /// Number of bytes after this part.
-    #[prost(uint64, tag = "2")]
-    pub(crate) remaining_bytes: u64,
-    #[prost(bytes = "vec", tag = "3")]
-    pub(crate) blob: Vec<u8>,
-    /// The version of the server.
-    #[prost(string, tag = "4")]
-    pub(crate) version: String,
-}
-
-#[derive(Clone, Copy, PartialEq, Message)]
-pub(crate) struct MoveLeaderRequest {
-    #[prost(uint64, tag = "1")]
-    pub(crate) target_id: u64,
 }
 
 // --- logins, users and roles ---

@@ -1,7 +1,7 @@
 //! Snapshot: all consistent entries in a file that etcd's tools can read.
 //!
 //! `etcdctl snapshot save` stores this file, and `etcdctl snapshot restore` creates an etcd
-//! cluster from it. The node generates the file during the transfer, from a clone of the
+//! cluster from it. A voter generates the file during the transfer, from a clone of the
 //! store. So a slow client does not delay any writes. `dui restore` reads such files, whether
 //! etcd or dui has written them.
 
@@ -11,89 +11,58 @@ mod read;
 mod tests;
 
 use bytes::Bytes;
-use dui_kv::etcd_file::File;
-use dui_kv::{Header, Level, Store};
-use futures_util::{TryStreamExt, stream};
-use prost::Message;
+use dui_node::service::{Error, Items};
+use futures_util::{StreamExt, TryStreamExt, stream};
 use ring::digest::{Context, SHA256};
 use tonic::Status;
 
 pub use self::pages::{BadSnapshot, is_snapshot};
 pub use self::read::{SnapshotContent, SnapshotFile};
-use crate::codec::Responses;
+use crate::codec::{Responses, encode};
+use crate::error::{for_stream, status};
 use crate::maintenance::VERSION;
 use crate::proto::etcdserverpb::SnapshotResponse;
-use crate::service::{Etcd, apart};
+use crate::service::Etcd;
 
 /// The number of bytes of the file in one response, as in etcd.
 const PIECE_BYTES: usize = 32 * 1_024;
 
-/// Generates the file from this node's copy of the store, and sends it in many responses.
-/// The last response has the hash of the file.
+/// Sends the file in many responses. The last response has the hash of the file.
 pub(crate) async fn snapshot(etcd: &Etcd, _request: Bytes) -> Result<Responses, Status> {
-    etcd.require(Level::Admin, "snapshot").await?;
-    let store = etcd.copy()?;
-    let header = Header {
-        revision: store.revision(),
-        ..etcd.header().await?
-    };
-    let sending = apart(move || Sending::new(&store, header)).await?;
-    let parts = stream::try_unfold(sending, |mut sending| async move {
-        let (part, sending) = apart(move || (sending.next(), sending)).await?;
-        Ok::<_, Status>(part.map(|part| (part, sending)))
+    let parts = etcd.service().snapshot().await;
+    Ok(responses(parts.map_err(for_stream(etcd.wants_leader))?))
+}
+
+fn responses(parts: Items<SnapshotResponse>) -> Responses {
+    let start = Some((parts, Context::new(&SHA256)));
+    let batches = stream::try_unfold(start, |sending| async move {
+        let Some((mut parts, mut hash)) = sending else {
+            return Ok(None);
+        };
+        let part = parts.try_next().await?.ok_or(Error::ConnectionLost)?;
+        let response = |blob: &[u8], remaining_bytes| {
+            encode(SnapshotResponse {
+                header: part.header,
+                remaining_bytes,
+                blob: blob.into(),
+                version: VERSION.into(),
+            })
+        };
+        let mut remaining = part.remaining_bytes.saturating_add(part.blob.len() as u64);
+        let mut batch = Vec::new();
+        for piece in part.blob.chunks(PIECE_BYTES) {
+            hash.update(piece);
+            remaining -= piece.len() as u64;
+            batch.push(response(piece, remaining));
+        }
+        if remaining > 0 {
+            return Ok(Some((batch, Some((parts, hash)))));
+        }
+        batch.push(response(hash.finish().as_ref(), 0));
+        // Read to the end, so that the voter frees its copy of the store away from its event loop.
+        while let Some(Ok(_)) = parts.next().await {}
+        Ok::<_, Error>(Some((batch, None)))
     });
-    let responses = parts.map_ok(|part| stream::iter(part.into_iter().map(Ok::<_, Status>)));
-    Ok(Box::pin(responses.try_flatten()))
-}
-
-/// An iterator over the responses. Each item is a batch of responses.
-struct Sending {
-    header: Header,
-    file: File,
-    /// Number of bytes of the file that were not sent yet.
-    remaining: u64,
-    /// The hash of the bytes that were sent. `None` after the hash itself was sent.
-    hash: Option<Context>,
-}
-
-impl Sending {
-    fn new(store: &Store, header: Header) -> Self {
-        let file = File::new(store);
-        Self {
-            header,
-            remaining: file.length(),
-            file,
-            hash: Some(Context::new(&SHA256)),
-        }
-    }
-
-    fn response(&self, blob: &[u8]) -> Bytes {
-        let response = SnapshotResponse {
-            header: Some(self.header),
-            remaining_bytes: self.remaining,
-            blob: blob.into(),
-            version: VERSION.into(),
-        };
-        response.encode_to_vec().into()
-    }
-}
-
-impl Iterator for Sending {
-    type Item = Vec<Bytes>;
-
-    fn next(&mut self) -> Option<Vec<Bytes>> {
-        let Some(part) = self.file.next() else {
-            let hash = self.hash.take()?.finish();
-            return Some(vec![self.response(hash.as_ref())]);
-        };
-        if let Some(hash) = &mut self.hash {
-            hash.update(&part);
-        }
-        let mut responses = Vec::new();
-        for piece in part.chunks(PIECE_BYTES) {
-            self.remaining -= piece.len() as u64;
-            responses.push(self.response(piece));
-        }
-        Some(responses)
-    }
+    let batches = batches.map_ok(|batch| stream::iter(batch).map(Ok::<_, Status>));
+    Box::pin(batches.map_err(status).try_flatten())
 }

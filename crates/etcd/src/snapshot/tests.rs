@@ -5,12 +5,13 @@
 use std::collections::BTreeSet;
 use std::io::Cursor;
 
-use dui_kv::etcd_file::NAMES;
 use dui_kv::etcd_file::bolt::{self, PAGE_BYTES, Pages, Tree};
+use dui_kv::etcd_file::{File, NAMES};
 use dui_kv::{
-    Auth, Change, Command, CompactionRequest, DeleteRangeRequest, Entry, Keys, LeaseGrantRequest,
-    Permission, PermissionType, PutRequest, Role, User,
+    Auth, Change, Command, CompactionRequest, DeleteRangeRequest, Entry, Header, Keys,
+    LeaseGrantRequest, Permission, PermissionType, PutRequest, Role, Store, User,
 };
+use prost::Message;
 use ring::digest::digest;
 
 use super::*;
@@ -138,8 +139,8 @@ fn store() -> Store {
     store
 }
 
-#[test]
-fn a_snapshot_has_all_versions_leases_and_the_compaction() {
+#[tokio::test]
+async fn a_snapshot_has_all_versions_leases_and_the_compaction() {
     let store = store();
     let header = Header {
         revision: store.revision(),
@@ -147,7 +148,9 @@ fn a_snapshot_has_all_versions_leases_and_the_compaction() {
     };
     let mut file = Vec::new();
     let mut remaining = Vec::new();
-    for response in Sending::new(&store, header).flatten() {
+    let parts = SnapshotResponse::parts(File::new(&store), header);
+    let mut responses = responses(stream::iter(parts).map(Ok).boxed());
+    while let Some(response) = responses.try_next().await.unwrap() {
         let response = SnapshotResponse::decode(response).unwrap();
         assert_eq!(response.header, Some(header));
         assert!(response.blob.len() <= 32 * 1_024);

@@ -54,6 +54,10 @@ pub enum Error {
         /// What has failed.
         message: String,
     },
+    /// The leader cannot hand over to this member.
+    #[doc(hidden)]
+    #[error("this member cannot lead: choose a voter that serves the API")]
+    BadSuccessor,
 }
 
 /// The errors without a text. Nodes send the position in this list, so only append to it.
@@ -102,6 +106,7 @@ const PLAIN: &[Error] = {
         Error::Denied(AuthError::Invalid),
         Error::Denied(AuthError::TooLarge),
         Error::Denied(AuthError::BadPassword),
+        Error::BadSuccessor,
     ]
 };
 /// The numbers of errors between nodes. Those below 256 are the codes of [`Error::Other`].
@@ -111,6 +116,7 @@ const FIRST_PLAIN: u64 = 512;
 /// Status codes of gRPC.
 const UNKNOWN: u8 = 2;
 const INTERNAL: u8 = 13;
+const UNAVAILABLE: u8 = 14;
 
 impl Error {
     /// Whether a write that has failed with this error may have been applied, or may be later.
@@ -156,6 +162,17 @@ impl Error {
             code: INTERNAL,
             message: format!("dui: {why}"),
         }
+    }
+
+    pub(super) fn unavailable(message: String) -> Self {
+        Self::Other {
+            code: UNAVAILABLE,
+            message,
+        }
+    }
+
+    pub(super) fn unknown_method() -> Self {
+        Self::Unsupported("dui: the leader does not know this request: upgrade it".into())
     }
 
     pub(super) fn unled() -> Self {

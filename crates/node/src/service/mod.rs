@@ -17,12 +17,15 @@
 
 mod access;
 mod decode;
+mod download;
 mod entries;
 mod error;
 mod forward;
 mod keeper;
 mod leases;
 mod lock;
+#[doc(hidden)]
+pub mod maintenance;
 mod reply;
 mod rights;
 mod route;

@@ -17,14 +17,14 @@ use super::access::Service;
 use super::decode::decode;
 use super::error::Error;
 use super::forward::link::{Channel, Part, WINDOW_BYTES};
-use super::forward::older::Items;
+use super::forward::older::{Items, OlderCall};
 
 /// A forwarded message of at most this size does not count towards the memory budget.
 pub(super) const FREE_BYTES: usize = 16 << 10;
 /// An answer with more records is measured on another thread.
 const RECORDS_HERE_MAX: usize = 1_000;
 /// How long another node may take no piece. Its client may first wait 45 s for memory there.
-const STALL_MAX: Duration = Duration::from_secs(120);
+pub(super) const STALL_MAX: Duration = Duration::from_secs(120);
 
 /// The answer to a read or a write of entries.
 #[derive(Debug)]
@@ -120,7 +120,9 @@ pub(super) trait Output: Send + Sized {
         to: &Channel,
     ) -> impl Future<Output = Result<(), Error>> + Send;
 
-    fn receive(encoded: Encoded) -> impl Future<Output = Result<Self, Error>> + Send;
+    fn receive(from: Channel) -> impl Future<Output = Result<Self, Error>> + Send;
+
+    fn ask_older(call: OlderCall<'_>) -> impl Future<Output = Result<Self, Error>> + Send;
 }
 
 impl<M: Message + Default> Output for M {
@@ -128,8 +130,12 @@ impl<M: Message + Default> Output for M {
         send_counted(&self.encode_to_vec(), service, to).await
     }
 
-    async fn receive(encoded: Encoded) -> Result<Self, Error> {
-        decode(encoded.whole().await?)
+    async fn receive(from: Channel) -> Result<Self, Error> {
+        decode(Encoded::receive(from).await?.whole().await?)
+    }
+
+    async fn ask_older(call: OlderCall<'_>) -> Result<Self, Error> {
+        decode(call.answer().await?)
     }
 }
 
@@ -200,7 +206,11 @@ impl Output for Reply {
         Ok(())
     }
 
-    async fn receive(encoded: Encoded) -> Result<Self, Error> {
-        Ok(Self(Err(encoded)))
+    async fn receive(from: Channel) -> Result<Self, Error> {
+        Ok(Self(Err(Encoded::receive(from).await?)))
+    }
+
+    async fn ask_older(call: OlderCall<'_>) -> Result<Self, Error> {
+        Ok(Self(Err(call.answer().await?.into())))
     }
 }

@@ -15,13 +15,15 @@ use std::time::Duration;
 use dui_core::NodeId;
 use dui_kv::Error::{NoSpace, TooManyKeys};
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::access::{Service, TIME_MAX};
 use super::error::Error;
 use super::forward::links::{FORMER_LEADER_MAX, Path};
-use super::forward::method::Method;
-use super::reply::{Encoded, Output};
+use super::forward::method::{Class, Method};
+use super::forward::older::OlderCall;
+use super::reply::Output;
 use crate::consistent::Place;
 
 /// The news of another leader starts the next attempt at once. Without news, the pause between two
@@ -87,11 +89,14 @@ impl Service {
         let search = self.timeout.min(TIME_MAX);
         let mut tries = Tries::new(effect, began + search);
         let mut is_here = needs != Needs::Leader;
+        // The leader that has accepted a link, but does not know the method there.
+        let mut older = None;
         loop {
             let known = self.replica().place();
             is_here = is_here && self.consistent.has_copy();
-            let error = match self.path(plan, is_here, tries.until).await {
+            let error = match self.path(plan, is_here, older, tries.until).await {
                 Ok(path) => {
+                    let (node, path) = path.unzip();
                     let sent = method.is_long().then(Instant::now);
                     let is_judged_here = path.is_none();
                     let attempt = pin!(self.attempt(path, &call, plan));
@@ -105,6 +110,13 @@ impl Service {
                     };
                     if sent.is_some_and(|sent| sent.elapsed() > WAIT_MIN) {
                         tries.until = Instant::now() + search;
+                    }
+                    if matches!(error, Error::Unsupported(_))
+                        && method.class() == Class::Maintenance
+                        && node != older
+                    {
+                        older = node;
+                        continue;
                     }
                     match is_judged_here && error.denial().is_some() {
                         true if needs == Needs::Copy && self.may_lack_user() => Error::NotLeader,
@@ -154,20 +166,32 @@ impl Service {
             && matches!(self.replica().place(), Some(Place::There(_)))
     }
 
-    /// The way to the node that carries out a request. `None` means this node.
+    /// The node that carries out a request, and the way to it. `None` means this node.
     async fn path(
         &self,
         Plan(method, needs, _): Plan,
         is_here: bool,
+        older: Option<NodeId>,
         until: Instant,
-    ) -> Result<Option<Path>, Error> {
+    ) -> Result<Option<(NodeId, Path)>, Error> {
         if is_here && needs == Needs::Copy {
             return Ok(None);
         }
-        match self.leader(until).await? {
-            Place::There(node) if !is_here => self.reach(node, method, until).await.map(Some),
-            _ => Ok(None),
+        let node = match self.leader(until).await? {
+            Place::There(node) if !is_here => node,
+            _ => return Ok(None),
+        };
+        if older == Some(node) {
+            // A leader that accepts links judges its callers, so it needs no `check_older`.
+            let connecting = self.state().links.older(node, method).boxed();
+            let path = Box::pin(self.while_leading(node, until, connecting)).await?;
+            return Ok(Some((node, path)));
         }
+        let path = self.reach(node, method, until).await?;
+        if let Path::Older(..) = path {
+            self.check_older(method)?;
+        }
+        Ok(Some((node, path)))
     }
 
     pub(super) async fn leader(&self, until: Instant) -> Result<Place, Error> {
@@ -194,16 +218,22 @@ impl Service {
         if let Some(link) = links.open(node, method) {
             return Ok(Path::Link(link));
         }
-        Box::pin(async {
-            tokio::select! {
-                biased;
-                Ok(path) = timeout_at(until, links.reach(node, method)) => path,
-                _ = timeout_at(until, self.consistent.other_leader(Some(Place::There(node)))) => {
-                    Err(Error::NoLeader(format!("the leader {node} cannot be reached")))
-                }
+        Box::pin(self.while_leading(node, until, links.reach(node, method).boxed())).await
+    }
+
+    async fn while_leading(
+        &self,
+        node: NodeId,
+        until: Instant,
+        connecting: BoxFuture<'_, Result<Path, Error>>,
+    ) -> Result<Path, Error> {
+        tokio::select! {
+            biased;
+            Ok(path) = timeout_at(until, connecting) => path,
+            _ = timeout_at(until, self.consistent.other_leader(Some(Place::There(node)))) => {
+                Err(Error::NoLeader(format!("the leader {node} cannot be reached")))
             }
-        })
-        .await
+        }
     }
 
     async fn attempt<C: Call>(
@@ -213,9 +243,9 @@ impl Service {
         Plan(method, _, effect): Plan,
     ) -> Result<C::Output, Error> {
         let is_impatient = effect != Effect::Writes && !method.is_long();
-        let answer = match path {
+        match path {
             // The box keeps the deep futures of Raft out of the types of all callers.
-            None => return call.clone().run(self).boxed().await,
+            None => call.clone().run(self).boxed().await,
             Some(Path::Link(link)) => {
                 let channel = link.open(method, &self.credentials(), is_impatient);
                 channel.send(&call.encoded(), 0).await.map_err(|error| {
@@ -225,29 +255,32 @@ impl Service {
                         false => error,
                     }
                 })?;
-                Encoded::receive(channel).await?
+                C::Output::receive(channel).await
             }
             Some(Path::Older(node, adapter)) => {
-                self.check_older(method)?;
-                let request = call.encoded_for_older()?;
-                let client = (self.client.as_ref(), self.credentials());
+                let call = OlderCall {
+                    adapter: &*adapter,
+                    to: node,
+                    method,
+                    client: (self.client.as_ref(), self.credentials()),
+                    request: call.encoded_for_older()?.into(),
+                };
                 let replaced = Box::pin(async {
                     self.consistent.other_leader(Some(Place::There(node))).await;
                     sleep(FORMER_LEADER_MAX).await;
                 });
                 tokio::select! {
                     biased;
-                    answer = adapter.call(node, method, client, request.into()) => answer?.into(),
-                    () = replaced, if is_impatient => return Err(Error::LeaderLost),
+                    answer = C::Output::ask_older(call).boxed() => answer,
+                    () = replaced, if is_impatient => Err(Error::LeaderLost),
                 }
             }
-        };
-        C::Output::receive(answer).await
+        }
     }
 
     /// Refuses what a leader of an older release does not know, or would allow without a check.
     pub(super) fn check_older(&self, method: Method) -> Result<(), Error> {
-        match !method.is_about_rights() && self.identity().needs_no_check() {
+        match method.class() != Class::Rights && self.identity().needs_no_check() {
             true => Ok(()),
             false => Err(Error::Unsupported(
                 "dui: the leader knows neither users nor prefixes of tokens: upgrade it".into(),

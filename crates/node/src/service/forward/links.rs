@@ -108,11 +108,12 @@ impl Links {
         }
     }
 
-    async fn older(&self, to: NodeId, method: Method) -> Result<Path, Error> {
+    /// Connects to the API of `to`.
+    pub(crate) async fn older(&self, to: NodeId, method: Method) -> Result<Path, Error> {
         let adapter = lock(&self.adapters).iter().find_map(Weak::upgrade);
         let adapter = adapter.ok_or_else(|| {
             Error::NoLeader(format!(
-                "the leader {to} accepts no link: if it runs an older release, upgrade it"
+                "the leader {to} accepts no link for this request: if it runs an older release, upgrade it"
             ))
         })?;
         adapter.reach(to, method).await?;

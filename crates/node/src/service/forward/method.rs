@@ -53,6 +53,29 @@ pub enum Method {
     Administer = 23,
     /// Carries out an operator's command.
     Command = 24,
+    /// Hashes the entries.
+    #[doc(hidden)]
+    Hash = 25,
+    /// Sends the entries as etcd's database file.
+    #[doc(hidden)]
+    Snapshot = 26,
+    /// Sends a backup.
+    #[doc(hidden)]
+    Backup = 27,
+    /// Hands the leadership over, and waits for the successor.
+    #[doc(hidden)]
+    MoveLeader = 28,
+}
+
+/// Which leaders of older releases know a method.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Class {
+    /// All of them: on a link if they accept one, and otherwise as gRPC.
+    Store,
+    /// Only those that judge their callers. They accept links.
+    Rights,
+    /// Those with the API, and only as gRPC, even if they accept links.
+    Maintenance,
 }
 
 impl Method {
@@ -60,12 +83,27 @@ impl Method {
     pub(crate) fn is_long(self) -> bool {
         matches!(
             self,
-            Self::Compact | Self::Campaign | Self::Wait | Self::Look | Self::List | Self::Command
+            Self::Compact
+                | Self::Campaign
+                | Self::Wait
+                | Self::Look
+                | Self::List
+                | Self::Command
+                | Self::Hash
+                | Self::Snapshot
+                | Self::Backup
         )
     }
 
-    /// Whether only a leader that judges its callers knows the method.
-    pub(crate) fn is_about_rights(self) -> bool {
-        self as i32 >= Self::Rights as i32
+    pub(crate) fn class(self) -> Class {
+        use Method::*;
+        match self {
+            Range | Put | Delete | Txn | Compact | Once | Alarm | Grant | Revoke | Renew
+            | TimeToLive | Leases | Campaign | Leader | Wait | Look | List | Watch | Adopt => {
+                Class::Store
+            }
+            Rights | Login | Accounts | Administer | Command => Class::Rights,
+            Hash | Snapshot | Backup | MoveLeader => Class::Maintenance,
+        }
     }
 }

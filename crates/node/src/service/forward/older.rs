@@ -1,6 +1,6 @@
-//! Older: the way to a leader whose release accepts no links.
+//! Older: the way to a leader whose release accepts no links, or no maintenance calls on them.
 //!
-//! Such a leader takes forwarded requests only as gRPC. This crate has no HTTP, so `dui-etcd`
+//! Such a leader takes these requests only as gRPC. This crate has no HTTP, so `dui-etcd`
 //! supplies the adapter.
 
 use dui_core::NodeId;
@@ -41,4 +41,35 @@ pub trait OlderLeader: Send + Sync {
         client: Client<'a>,
         requests: Items<Bytes>,
     ) -> BoxFuture<'a, Result<Items<Bytes>, Error>>;
+
+    /// Asks for a file, and returns the messages that carry it.
+    #[doc(hidden)]
+    fn download<'a>(
+        &'a self,
+        _to: NodeId,
+        _method: Method,
+        _client: Client<'a>,
+    ) -> BoxFuture<'a, Result<Items<Bytes>, Error>> {
+        Box::pin(async { Err(Error::unknown_method()) })
+    }
+}
+
+/// A request that is ready to go to a leader of an older release.
+pub(crate) struct OlderCall<'a> {
+    pub(crate) adapter: &'a dyn OlderLeader,
+    pub(crate) to: NodeId,
+    pub(crate) method: Method,
+    pub(crate) client: Client<'a>,
+    pub(crate) request: Bytes,
+}
+
+impl<'a> OlderCall<'a> {
+    pub(crate) fn answer(self) -> BoxFuture<'a, Result<Bytes, Error>> {
+        self.adapter
+            .call(self.to, self.method, self.client, self.request)
+    }
+
+    pub(crate) fn download(self) -> BoxFuture<'a, Result<Items<Bytes>, Error>> {
+        self.adapter.download(self.to, self.method, self.client)
+    }
 }

@@ -22,6 +22,7 @@ use crate::service::leases::{AllLeases, LeaseQuery};
 use crate::service::lock::election::{Campaign, LeaderOf};
 use crate::service::lock::rounds::Wanted;
 use crate::service::lock::shown::{AllQueues, Looked};
+use crate::service::maintenance::{Backup, HashKvRequest, MoveLeaderRequest, Snapshot};
 use crate::service::reply::{FREE_BYTES, Output, send_counted};
 use crate::service::rights::accounts::Asked;
 use crate::service::rights::command::Command;
@@ -70,9 +71,10 @@ async fn receive(
     channel: &Channel,
     method: Option<Method>,
 ) -> Result<(), Error> {
-    let unknown =
-        || Error::Unsupported("dui: the leader does not know this request: upgrade it".into());
-    let (method, first) = (method.ok_or_else(unknown)?, channel.part().await?);
+    let (method, first) = (
+        method.ok_or_else(Error::unknown_method)?,
+        channel.part().await?,
+    );
     if first.length() > service.limits().message_bytes() {
         return Err(dui_kv::Error::TooLarge.into());
     }
@@ -148,6 +150,10 @@ impl<'a> Request<'a> {
             Method::Accounts => self.call::<Asked>(decode(bytes)?),
             Method::Administer => self.call(AuthChange::from_bytes(&bytes).ok_or_else(malformed)?),
             Method::Command => self.call::<Command>(decode(bytes)?),
+            Method::Hash => self.call::<HashKvRequest>(decode(bytes)?),
+            Method::Snapshot => self.call(Snapshot),
+            Method::Backup => self.call(Backup),
+            Method::MoveLeader => self.call::<MoveLeaderRequest>(decode(bytes)?),
             Method::Watch => Box::pin(self.watch()),
         })
     }

@@ -48,7 +48,7 @@ impl Service {
             level: level.into(),
             command: command.into(),
         };
-        match self.call(demand.clone()).await {
+        match self.call(demand).await {
             Ok(Verdict {
                 name,
                 rights,
@@ -59,15 +59,26 @@ impl Service {
                 is_user,
             }),
             // A leader of an older release has no users, and trusts this node.
-            Err(Error::Unsupported(_)) => demand.check(self, &Store::default()),
+            Err(Error::Unsupported(_)) => self.permit_all(&Store::default(), level),
             Err(error) => Err(error),
         }
     }
-}
 
-impl Demand {
-    fn check(&self, service: &Service, store: &Store) -> Result<Granted, Error> {
-        service.permit(store, |rights| rights.allow(self.level(), Keys::ALL))
+    /// Like [`Self::require`], on the manager that carries out the command.
+    pub(in crate::service) fn require_here(
+        &self,
+        level: Level,
+        command: &str,
+    ) -> Result<Granted, Error> {
+        let granted = self.permit_all(&self.copy()?, level)?;
+        if !command.is_empty() && level == Level::Admin {
+            self.audit_forwarded(command, &granted, "allowed");
+        }
+        Ok(granted)
+    }
+
+    fn permit_all(&self, store: &Store, level: Level) -> Result<Granted, Error> {
+        self.permit(store, |rights| rights.allow(level, Keys::ALL))
     }
 }
 
@@ -87,10 +98,7 @@ impl Call for Demand {
     }
 
     async fn run(self, service: &Service) -> Result<Verdict, Error> {
-        let granted = self.check(service, &service.copy()?)?;
-        if !self.command.is_empty() && self.level() == Level::Admin {
-            service.audit_forwarded(&self.command, &granted, "allowed");
-        }
+        let granted = service.require_here(self.level(), &self.command)?;
         Ok(Verdict {
             name: granted.name.as_deref().map(str::to_owned),
             rights: granted.rights.encode(),
