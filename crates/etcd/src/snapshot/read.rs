@@ -43,6 +43,7 @@ pub struct SnapshotContent {
     /// Whether etcd has demanded logins.
     pub has_auth: bool,
     /// The keys whose lease is missing from the file. In `store` they have none, and never expire.
+    #[doc(hidden)]
     pub orphans: Vec<Vec<u8>>,
 }
 

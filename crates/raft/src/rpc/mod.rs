@@ -23,7 +23,8 @@ use crate::codec::{
 };
 use crate::record::Record;
 use crate::types::{LogId, RaftId, SnapshotMeta, Types, Vote};
-pub(crate) use appended::AppendEntriesResponse;
+#[doc(hidden)]
+pub use appended::AppendEntriesResponse;
 pub use call::Call;
 
 /// The maximum number of records in one request.
