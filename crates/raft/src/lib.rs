@@ -9,6 +9,7 @@
 //! seed. Only `dui-groups` enables this feature.
 
 mod bugs;
+mod checkpoints;
 mod codec;
 pub mod group;
 pub mod initial_snapshot;
@@ -26,6 +27,7 @@ pub mod simulation;
 pub mod space;
 pub mod state_machine;
 pub mod store;
+mod transport;
 mod types;
 mod waiting;
 

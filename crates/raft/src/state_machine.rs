@@ -29,9 +29,8 @@ use openraft::type_config::alias::{SnapshotOf, WatchReceiverOf, WatchSenderOf};
 use openraft::{EntryPayload, LogIdOptionExt, RaftSnapshotBuilder};
 use tokio::sync::watch;
 
-use crate::group::{Checkpoint, Checks};
-use crate::repair::LogFault;
-use crate::store::{LogStore, Pieces, Snapshots, StoreError};
+use crate::checkpoints::{Checkpoint, Checks};
+use crate::store::{LogFault, LogStore, Pieces, Snapshots, StoreError};
 use crate::types::{Entry, LogId, SnapshotMeta, StoredMembership, Types, raised_by};
 pub use agreed::Agreed;
 use agreed::off_the_runtime;

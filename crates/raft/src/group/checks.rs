@@ -17,9 +17,9 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, timeout};
 
-use super::checkpoints::Checkpoint;
 use super::{Fitness, Group};
 use crate::bugs::CopyBug;
+use crate::checkpoints::Checkpoint;
 use crate::lock::lock;
 use crate::rpc::call::Question;
 use crate::runtime::spawn_blocking;

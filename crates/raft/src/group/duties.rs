@@ -11,8 +11,8 @@ use tokio::time::{Instant, timeout};
 use super::{Fitness, Group};
 use crate::bugs::CopyBug;
 use crate::lock::lock;
-use crate::repair::LogFault;
 use crate::runtime::spawn_blocking;
+use crate::store::LogFault;
 use crate::waiting::{LOOK_MAX, pause, until};
 
 /// How long a leader that must go waits for its successor.

@@ -15,14 +15,14 @@ use openraft::network::RPCOption;
 use openraft::raft::{AppendEntriesRequest, AppendResult, VoteResponse};
 use tokio::sync::watch;
 
-use super::checkpoints::Checks;
 use super::peers::Peers;
-use super::transport::{Lane, Transport};
 use crate::bugs::CopyBug;
+use crate::checkpoints::Checks;
 use crate::rpc::call::Reply;
 use crate::rpc::{AppendEntriesResponse, Request, Response, SnapshotPart, encode_append};
 use crate::state_machine::Agreed;
 use crate::store::{LogStore, SYNC_BYTES};
+use crate::transport::{Lane, Transport};
 use crate::types::{LogId, RaftId, SnapshotMeta, Types, Vote};
 
 /// The shortest timeout for a request with records. It is long enough for four syncs of 300 ms

@@ -13,7 +13,6 @@
 //! see `election_timeout`.
 
 mod answer;
-mod checkpoints;
 mod checks;
 mod compaction;
 mod config;
@@ -35,7 +34,6 @@ mod simulated;
 mod snapshot;
 mod status;
 mod transfer;
-mod transport;
 mod version;
 mod window;
 
@@ -62,14 +60,13 @@ use tokio::sync::{Mutex, SetOnce, watch};
 use crate::bugs::Bug;
 use crate::lock::lock;
 use crate::past::{Past, StoppedGroup};
-use crate::repair::LogFault;
 pub use crate::rpc::call::{DiskUse, Report};
 use crate::rpc::call::{Question, Reply};
 use crate::runtime::spawn_blocking;
 use crate::state_machine::{Agreed, KvObserver, Loaded, Raft, StateMachine};
-use crate::store::{self, Opened, StoreError};
+use crate::store::{self, LogFault, Opened, StoreError};
+pub use crate::transport::{Lane, ResponseFuture, Transport, Unreached};
 use crate::types::{RaftId, Types, raised_by};
-pub(crate) use checkpoints::{Checkpoint, Checks};
 use config::config;
 pub use fitness::Fitness;
 use following::Following;
@@ -78,7 +75,6 @@ use link::Network;
 use parts::Parts;
 use room::Room;
 pub use status::StatusWatch;
-pub use transport::{Lane, ResponseFuture, Transport, Unreached};
 
 /// Why an operation of a group failed.
 #[derive(Debug, thiserror::Error)]

@@ -22,9 +22,9 @@ use openraft::raft::{
 use super::link::{Link, Network, RpcResult, result_of, unexpected, unreachable};
 use super::pipeline;
 use super::snapshot::DISPUTED;
-use super::transport::Lane;
 use crate::rpc::{Request, Response};
 use crate::state_machine::{Kept, Snapshot, SnapshotData, pieces};
+use crate::transport::Lane;
 use crate::types::{RaftId, Types, Vote};
 
 /// The stream of responses to a stream of append requests.
@@ -139,10 +139,10 @@ mod tests {
     use tokio::sync::watch;
 
     use super::super::probes::tests::request;
-    use super::super::transport::{ResponseFuture, Transport};
     use super::*;
     use crate::rpc::AppendEntriesResponse;
     use crate::state_machine::Agreed;
+    use crate::transport::{ResponseFuture, Transport};
 
     const HEARTBEAT: Duration = Duration::from_millis(300);
 

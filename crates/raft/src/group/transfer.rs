@@ -15,10 +15,10 @@ use tokio::time::{Instant, timeout_at};
 
 use super::fragments::Cutter;
 use super::link::{Link, RpcResult, unreachable};
-use super::transport::Unreached;
 use super::window::Window;
 use crate::bugs::CopyBug;
 use crate::rpc::Response;
+use crate::transport::Unreached;
 
 /// The receiver handles 64 requests of a connection at once, and others use the connection too.
 const FLIGHTS_MAX: usize = 56;

@@ -14,8 +14,8 @@ use prost::{Enumeration, Message};
 
 use super::{Request, Response};
 use crate::codec::{log_id_in, proto, vote_in, vote_out};
-use crate::group::{Lane, Transport};
 use crate::record::Record;
+use crate::transport::{Lane, Transport};
 use crate::types::{LogId, Vote};
 
 /// Any request that a group answers. See [`Group::serve`](crate::group::Group::serve).

@@ -1,4 +1,4 @@
-//! Checkpoints: how far a manager has come with its [checks](super::checks). The state machine, the
+//! Checkpoints: how far a manager has come with its checks (`group::checks`). The state machine, the
 //! network and the task that compares share this.
 
 use std::sync::{Arc, Mutex};
@@ -30,19 +30,19 @@ pub(crate) struct Checkpoint {
 /// The checks of one manager.
 #[derive(Debug, Default)]
 pub(crate) struct Checks {
-    pub(super) progress: Mutex<Progress>,
-    pub(super) begun: Notify,
+    pub(crate) progress: Mutex<Progress>,
+    pub(crate) begun: Notify,
     /// Asks the leader for a check before its time.
-    pub(super) wanted: Notify,
+    pub(crate) wanted: Notify,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Progress {
+pub(crate) struct Progress {
     /// The state after the last blank record, until it is hashed.
-    pub(super) unhashed: Option<Checkpoint>,
-    pub(super) digest: Digest,
+    pub(crate) unhashed: Option<Checkpoint>,
+    pub(crate) digest: Digest,
     /// The voters with another hash, until a majority confirms this manager's.
-    pub(super) differing: Vec<NodeId>,
+    pub(crate) differing: Vec<NodeId>,
 }
 
 impl Checks {
@@ -53,26 +53,26 @@ impl Checks {
         self.begun.notify_one();
     }
 
-    pub(super) fn digest(&self) -> Digest {
+    pub(crate) fn digest(&self) -> Digest {
         lock(&self.progress).digest.clone()
     }
 
-    pub(super) fn differing(&self) -> Vec<NodeId> {
+    pub(crate) fn differing(&self) -> Vec<NodeId> {
         lock(&self.progress).differing.clone()
     }
 
-    pub(super) fn begun(&self) -> u64 {
+    pub(crate) fn begun(&self) -> u64 {
         lock(&self.progress).digest.begun
     }
 
     /// Asks for a check, because this manager has begun to send its state.
-    pub(super) fn request(&self) {
+    pub(crate) fn request(&self) {
         self.wanted.notify_one();
     }
 
     /// Waits for a check after this record, and returns whether no voter contradicts this manager.
     /// A snapshot of a wrong state would make a majority for it.
-    pub(super) async fn vouch(&self, index: u64) -> bool {
+    pub(crate) async fn vouch(&self, index: u64) -> bool {
         if timeout(COMMIT_MAX, until(|| self.begun() > index))
             .await
             .is_ok()
