@@ -9,10 +9,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::Complaint;
 use crate::modules::{Crate, Imports};
-use crate::rust::Tests;
+use crate::rust::{Tests, shipped};
 use crate::tree::File;
+use crate::{Complaint, layers};
 
 /// An import that is allowed to be part of a cycle. The three strings are the importing
 /// file, the imported file, and the reason for the exception. A path that ends in `/` means
@@ -32,6 +32,26 @@ pub fn check(files: &[File], exceptions: &[Exception]) -> Vec<Complaint> {
     imports.retain(|(from, to), _| !is_listed(exceptions, from, to));
     complaints.extend(circles(&imports));
     complaints
+}
+
+/// A stricter check for the crate in `folder`: its top-level modules form no cycle. Here an import
+/// counts for the module that its path names, even if that module only re-exports the item.
+pub fn check_modules(files: &[File], folder: &str) -> Vec<Complaint> {
+    let Some(sources) = crates(files).remove(folder) else {
+        return vec![format!("{folder}: no crate has its sources here")];
+    };
+    let mut imports = Imports::new();
+    for (path, source) in sources {
+        let modules = layers::module_path(path);
+        let Some(own) = modules.first() else { continue };
+        for (_, target) in layers::imports(&shipped(source), modules.len()) {
+            if target != *own {
+                let pair = (format!("{folder}{own}"), format!("{folder}{target}"));
+                imports.entry(pair).or_default().insert(path.to_owned());
+            }
+        }
+    }
+    circles(&imports)
 }
 
 /// The sources of each crate without its tests, grouped by `src` folder. A `main.rs` next
@@ -160,11 +180,28 @@ mod tests {
     use super::*;
 
     fn complaints(sources: &[(&str, &str)], exceptions: &[Exception]) -> Vec<Complaint> {
+        check(&files(sources), exceptions)
+    }
+
+    fn files(sources: &[(&str, &str)]) -> Vec<File> {
         let file = |(path, text): &(&str, &str)| File {
             path: format!("x/src/{path}"),
             text: (*text).to_owned(),
         };
-        check(&sources.iter().map(file).collect::<Vec<_>>(), exceptions)
+        sources.iter().map(file).collect()
+    }
+
+    #[test]
+    fn a_name_that_is_passed_on_closes_a_circle_of_modules() {
+        let files = files(&[
+            ("lib.rs", "mod a; mod b;"),
+            ("a/mod.rs", "mod c; pub use c::C; use crate::b::B;"),
+            ("a/c.rs", "pub struct C;"),
+            ("b.rs", "use crate::a::C; pub struct B;"),
+        ]);
+        assert!(check(&files, &[]).is_empty());
+        assert!(check_modules(&files, "x/src/")[0].contains("x/src/b -> x/src/a (b.rs)"));
+        assert!(check_modules(&files[..3], "x/src/").is_empty());
     }
 
     #[test]

@@ -167,7 +167,7 @@ pub fn check_core_source(path: &str, source: &str) -> Vec<Complaint> {
 
 /// Converts a file path to a module path. `membership/probe.rs` becomes
 /// `["membership", "probe"]`, and `lib.rs` becomes `[]`.
-fn module_path(path: &str) -> Vec<&str> {
+pub(crate) fn module_path(path: &str) -> Vec<&str> {
     path.trim_end_matches(".rs")
         .split('/')
         .filter(|part| !matches!(*part, "mod" | "lib"))
@@ -185,7 +185,7 @@ fn may_import(own: &str, target: &str) -> bool {
 /// Returns the top-level modules that `code` imports, each with its line number. An import
 /// starts with `crate::`, or with enough `super::` to reach the crate root. `depth` is the
 /// nesting depth of the module that contains `code`.
-fn imports(code: &str, depth: usize) -> Vec<(usize, String)> {
+pub(crate) fn imports(code: &str, depth: usize) -> Vec<(usize, String)> {
     let up = "super::".repeat(depth);
     let mut found = Vec::new();
     for prefix in ["crate::", up.as_str()] {

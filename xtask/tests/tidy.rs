@@ -40,6 +40,11 @@ fn no_files_import_one_another_in_a_circle() {
 }
 
 #[test]
+fn no_modules_of_raft_import_one_another_in_a_circle() {
+    assert_none(&circles::check_modules(&files(), "crates/raft/src/"));
+}
+
+#[test]
 fn only_one_crate_uses_the_raft_library() {
     check(|file| {
         if file.path.ends_with(".rs") || file.path.ends_with("Cargo.toml") {
