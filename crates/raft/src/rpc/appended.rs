@@ -3,6 +3,8 @@
 //! openraft's own answer repeats log ids of the request. Ours leaves them to the sender, who knows
 //! them. It has no place for openraft's hint about a conflict: see `group/probes`.
 
+use std::fmt;
+
 use openraft::RaftTypeConfig;
 use openraft::raft::{AppendError, AppendResult};
 use openraft::type_config::alias::{LogIdOf, VoteOf};
@@ -20,6 +22,18 @@ pub enum AppendEntriesResponse<C: RaftTypeConfig> {
     Conflict,
     /// The follower has this vote, which is higher than the sender's.
     HigherVote(VoteOf<C>),
+}
+
+impl<C: RaftTypeConfig> fmt::Display for AppendEntriesResponse<C> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Success => f.write_str("Success"),
+            Self::PartialSuccess(Some(id)) => write!(f, "PartialSuccess({id})"),
+            Self::PartialSuccess(None) => f.write_str("PartialSuccess(None)"),
+            Self::Conflict => f.write_str("Conflict"),
+            Self::HigherVote(vote) => write!(f, "Higher vote, {vote}"),
+        }
+    }
 }
 
 impl AppendEntriesResponse<Types> {
