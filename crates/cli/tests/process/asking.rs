@@ -7,6 +7,7 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use crate::cluster::{Cluster, dui, eventually, output, stderr, stdout};
+use crate::ports::nobody;
 
 #[test]
 fn members_are_a_table_with_a_line_for_each_and_whole_names() {
@@ -163,9 +164,7 @@ fn a_forgotten_member_is_gone_everywhere() {
 
 #[test]
 fn nobody_home_says_how_to_start_a_node() {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    drop(listener);
+    let address = nobody();
     let members = output(dui().args(["members", "--addr", &address]));
     assert_eq!(members.status.code(), Some(3));
     assert!(stderr(&members).contains("dui run"), "{}", stderr(&members));

@@ -2,7 +2,7 @@
 //! even if the test fails.
 
 use std::io::{BufRead, BufReader, Read};
-use std::net::UdpSocket;
+use std::ops::Range;
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
@@ -12,8 +12,14 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
+use crate::ports;
+
 /// The timeout for each wait in a test. It is long enough even for a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
+
+/// The variables that give a node its ports. A flag overrides them.
+pub(crate) const PORT_VARIABLES: [&str; 3] =
+    ["DUI_PEER_PORT", "DUI_CLIENT_PORT", "DUI_HEALTH_PORT"];
 
 /// A command for the `dui` binary. It does not inherit any `DUI_*` variables.
 pub(crate) fn dui() -> Command {
@@ -57,20 +63,20 @@ pub(crate) fn eventually<T>(what: &str, mut condition: impl FnMut() -> Option<T>
     }
 }
 
-/// A cluster name and a discovery port that no other test uses.
+/// A cluster name and ports that no other test uses.
 pub(crate) struct Cluster {
     name: String,
     discovery_port: u16,
+    ports: Range<u16>,
 }
 
 impl Cluster {
     pub(crate) fn new(story: &str) -> Self {
-        // Bind port 0, so that the kernel gives each test a different discovery port.
-        let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-        let discovery_port = socket.local_addr().unwrap().port();
+        let mut ports = ports::block();
         Self {
             name: format!("{story}-{}", std::process::id()),
-            discovery_port,
+            discovery_port: ports.next().unwrap(),
+            ports,
         }
     }
 
@@ -79,10 +85,13 @@ impl Cluster {
         (self.name.clone(), self.discovery_port.to_string())
     }
 
-    /// Creates the command `dui run` for a node of this cluster.
+    /// Creates the command `dui run` for a node of this cluster. The node gets the first ports
+    /// that are free now, so start it before you create the next command.
     pub(crate) fn run(&self, arguments: &[&str]) -> Command {
+        let ports = ports::first_free::<3>(self.ports.clone()).map(|port| port.to_string());
         let mut command = dui();
         command
+            .envs(PORT_VARIABLES.into_iter().zip(ports))
             .args(["run", "--cluster", &self.name, "--log-format", "json"])
             .args(["--discovery-port", &self.discovery_port.to_string()])
             .args(arguments);
@@ -252,6 +261,14 @@ impl Drop for Node {
         // Ignore the error. `kill` fails only if the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
+        if std::thread::panicking()
+            && let Ok(lines) = self.log.lines.lock()
+        {
+            eprintln!("the log of {} ends with:", self.ready["member"]);
+            for line in &lines[lines.len().saturating_sub(40)..] {
+                eprintln!("{line}");
+            }
+        }
     }
 }
 

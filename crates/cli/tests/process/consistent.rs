@@ -25,8 +25,7 @@ fn json(text: &str) -> Value {
 
 /// Starts a node, and waits until it knows a leader.
 pub(crate) fn start(cluster: &Cluster, name: &str) -> Node {
-    // If a killed node had a default port, a node of another test would take over its clients.
-    let node = cluster.start(name, &["--client-port", "0"]);
+    let node = cluster.start(name, &[]);
     eventually("there is a leader", || {
         node.ask(&["leader"]).status.success().then_some(())
     });

@@ -1,22 +1,23 @@
 //! Doctor: tests `dui doctor` with problems that can be set up without a network.
 //! `tests/network/doctor.py` tests the other problems.
 
-use std::net::{TcpListener, UdpSocket};
+use std::net::TcpListener;
 use std::process::Output;
 
 use serde_json::Value;
 
 use crate::cluster::{Cluster, dui, output, stderr, stdout};
+use crate::ports::{nobody, reserved};
 
 /// Runs `dui doctor` with these settings while no node runs.
 fn alone(arguments: &[&str]) -> Output {
     // A node of another test might be listening at the default address. So pass an address at which
     // no node listens.
-    let nobody = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = nobody.local_addr().unwrap().to_string();
-    drop(nobody);
+    let address = nobody();
+    let [peer, discovery] = reserved().map(|port| port.to_string());
     output(
         dui()
+            .envs([("DUI_PEER_PORT", peer), ("DUI_DISCOVERY_PORT", discovery)])
             .args(["doctor", "--json", "--addr", &address])
             .args(["--client-port", "0", "--health-port", "0"])
             .args(arguments),
@@ -58,13 +59,10 @@ fn two_nodes_that_see_each_other_are_well_and_people_are_told_so() {
 fn a_place_that_the_node_does_not_know_is_examined_on_request() {
     let cluster = Cluster::new("also");
     let ann = cluster.start("ann", &[]);
-    let nobody = UdpSocket::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap();
-    let found = ann.ask(&["doctor", "--json", "--join", &nobody.to_string()]);
+    let nobody = nobody();
+    let found = ann.ask(&["doctor", "--json", "--join", &nobody]);
     assert_eq!(codes(&found), ["not_running"]);
-    assert!(stdout(&found).contains(&nobody.to_string()));
+    assert!(stdout(&found).contains(&nobody));
 }
 
 #[test]

@@ -14,6 +14,10 @@ fn embed(runtime: &Runtime, cluster: &Cluster, name: &str) -> dui_node::Node {
     let options = Options {
         cluster: cluster.parse().unwrap(),
         name: Some(name.parse().unwrap()),
+        peer_port: Port {
+            number: 0,
+            asked: true,
+        },
         discovery_port: Port {
             number: port.parse().unwrap(),
             asked: true,

@@ -8,13 +8,7 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use crate::cluster::{Cluster, Node, dui, output, stderr, stdout};
-
-/// Returns two consecutive ports outside the kernel's range of ephemeral ports. The ports are
-/// derived from the process id, so each test gets different ports.
-pub(crate) fn ports() -> [u16; 2] {
-    let story = (std::process::id() % 5_000) as u16;
-    [0, 1].map(|next| 20_000 + 2 * story + next)
-}
+use crate::ports::{nobody, reserved};
 
 /// Creates a command that uses `port` as the default client port.
 pub(crate) fn near(port: u16, arguments: &[&str]) -> Command {
@@ -27,7 +21,7 @@ pub(crate) fn near(port: u16, arguments: &[&str]) -> Command {
 #[test]
 fn a_watch_tells_everything_once_although_its_node_is_killed() {
     let cluster = Cluster::new("following");
-    let [first, second] = ports();
+    let [first, second] = reserved();
     let start = |name, port: u16| cluster.start(name, &["--client-port", &port.to_string()]);
     let (mut ann, bo): (Node, Node) = (start("ann", first), start("bo", second));
     let cy = cluster.start("cy", &[]);
@@ -91,9 +85,7 @@ fn a_watch_tells_everything_once_although_its_node_is_killed() {
 fn the_first_address_that_answers_is_asked_and_a_leave_needs_a_single_one() {
     let cluster = Cluster::new("addresses");
     let ann = cluster.start("ann", &[]);
-    let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let gone = nobody.local_addr().unwrap().to_string();
-    drop(nobody);
+    let gone = nobody();
     let both = format!("{gone},{}", ann.field("client"));
     let members = output(dui().args(["members", "-o", "name"]).env("DUI_ADDR", &both));
     assert_eq!(stdout(&members), "ann\n", "{}", stderr(&members));

@@ -9,7 +9,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::cluster::{Cluster, Node, dui, eventually};
-use crate::following::{near, ports};
+use crate::following::near;
+use crate::ports::reserved;
 
 /// A running `dui watch --exec`. It is killed when the test ends.
 struct Watch(Child);
@@ -52,7 +53,7 @@ fn watch(node: &Node, command: &str, flags: &[&str]) -> Watch {
 #[test]
 fn each_event_is_handled_once_and_in_order_although_the_node_is_killed() {
     let cluster = Cluster::new("handled");
-    let [first, second] = ports();
+    let [first, second] = reserved();
     let start = |name, port: u16| cluster.start(name, &["--client-port", &port.to_string()]);
     let (mut ann, bo): (Node, Node) = (start("ann", first), start("bo", second));
     let cy = cluster.start("cy", &[]);
@@ -166,7 +167,7 @@ fn commands_that_fail_or_hang_are_named_and_the_next_one_runs() {
         directory.path().display()
     );
     let has_run = |name: &str| read_to_string(directory.path().join(name)).ok();
-    let watch = watch(&ann, &command, &["--exec-timeout", "300ms"]);
+    let watch = watch(&ann, &command, &["--exec-timeout", "2s"]);
     eventually("it has begun", || {
         assert!(ann.ask(&["event", "begin"]).status.success());
         has_run("begin")

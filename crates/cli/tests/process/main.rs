@@ -1,6 +1,6 @@
 //! Tests of the real binary on loopback.
 //!
-//! Each test has its own cluster name and discovery port. So tests can run at the
+//! Each test has its own cluster name and its own ports. So tests can run at the
 //! same time, and their nodes do not find one another.
 
 #![allow(clippy::unwrap_used)]
@@ -34,6 +34,7 @@ mod naming;
 mod on_leader;
 mod openssl;
 mod outliving;
+mod ports;
 mod querying;
 mod recovering;
 mod rotation;

@@ -3,7 +3,7 @@
 
 use nix::sys::signal::Signal;
 
-use crate::cluster::{Cluster, dui, eventually, output, stdout};
+use crate::cluster::{Cluster, Node, PORT_VARIABLES, dui, eventually, output, stdout};
 
 #[test]
 fn a_node_is_ready_at_once_and_answers() {
@@ -22,7 +22,13 @@ fn a_node_is_ready_at_once_and_answers() {
 #[test]
 fn nodes_find_each_other_without_being_told_where() {
     let cluster = Cluster::new("meet");
-    let nodes = ["ann", "bo", "cy"].map(|name| cluster.start(name, &[]));
+    let nodes = ["ann", "bo", "cy"].map(|name| {
+        let mut run = cluster.run(&["--name", name]);
+        for variable in PORT_VARIABLES {
+            run.env_remove(variable);
+        }
+        Node::start(&mut run)
+    });
     for node in &nodes {
         for name in ["ann", "bo", "cy"] {
             node.sees(name, "alive");

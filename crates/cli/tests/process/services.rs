@@ -13,6 +13,7 @@ use serde_json::json;
 
 use crate::cluster::{Cluster, Node, dui, eventually, output, stderr, stdout};
 use crate::lookup::{DNS, explains, http, ports, query, resolves, succeeds};
+use crate::ports::reserved;
 
 /// A command of dui that runs in the background, and is killed with this value.
 struct Background(Child);
@@ -98,7 +99,7 @@ fn a_process_is_listed_from_when_its_port_is_open_until_it_ends_in_any_way() {
         cluster.start("ann", &["--role=worker"]),
         cluster.start("bo", &["--role=worker", "--dns-port=0"]),
     );
-    let port = listener().1;
+    let [port] = reserved();
     let mut run = Background::service(&ann, port, "0s");
     run.echoes();
     resolves(&bo, "web.service.dui", &[]);
@@ -153,7 +154,8 @@ fn a_signal_before_the_answer_to_the_registration_drains_too() {
 #[test]
 fn no_restart_of_a_node_empties_a_service_and_its_instances_come_back() {
     let (cluster, dir) = (Cluster::new("restart"), tempfile::tempdir().unwrap());
-    let (data, client_port) = (dir.path().to_str().unwrap(), listener().1.to_string());
+    let data = dir.path().to_str().unwrap();
+    let [client_port] = reserved().map(|port| port.to_string());
     let start = || cluster.start("ann", &["--data-dir", data, "--client-port", &client_port]);
     let (mut ann, bo, (_open, port)) = (start(), cluster.start("bo", &DNS), listener());
     let _run = Background::service(&ann, port, "0s");
@@ -231,10 +233,8 @@ fn checks_follow_their_target_and_one_that_hangs_delays_no_other() {
     explains(&ann, "web", "no answer within 2s");
     assert!(ports(&ann, "web.service.dui").unwrap().is_empty());
     explains(&ann, "slow", "no result yet");
-    succeeds(
-        &ann,
-        &format!("service register db --port {} --tcp", listener().1),
-    );
+    let [closed] = reserved();
+    succeeds(&ann, &format!("service register db --port {closed} --tcp"));
     explains(&ann, "db", "tcp check: connection refused");
     assert!(!stdout(&ann.ask(&["services", "--json"])).contains("secret"));
     assert!(stdout(&ann.ask(&["services", "db"])).contains("critical"));

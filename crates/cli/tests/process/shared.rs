@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use serde_json::Value;
@@ -108,8 +108,8 @@ fn a_node_killed_at_any_moment_keeps_all_that_it_acknowledged() {
     let data = directory.path().to_str().unwrap();
     let (mut acknowledged, mut asked) = (0, 0);
     let mut kills = 0;
-    let end = Instant::now() + Duration::from_secs(8);
-    while Instant::now() < end {
+    while kills < 30 || acknowledged <= 20 {
+        assert!(kills < 300, "{kills} kills, {acknowledged} writes");
         let mut ann = cluster.start("ann", &["--data-dir", data]);
         let found = ann.ask(&["get", "counter"]);
         let found: u64 = stdout(&found).parse().unwrap_or(0);
@@ -131,10 +131,6 @@ fn a_node_killed_at_any_moment_keeps_all_that_it_acknowledged() {
         ann.ends();
         kills += 1;
     }
-    assert!(
-        kills >= 8 && acknowledged > 20,
-        "{kills} kills, {acknowledged} writes"
-    );
 }
 
 /// Starts a node whose data directory is on a file system of 2 MiB.
