@@ -120,7 +120,7 @@ async fn keys_are_grouped_and_searched_alike_on_every_node_and_with_every_page_s
 #[tokio::test]
 async fn a_cursor_survives_a_compaction_and_keys_that_are_no_text() {
     let [ann, _bo, di] = cluster().await;
-    let service = ann.node.handle().service();
+    let service = ann.service();
     for key in [&b"\xfe/1"[..], b"\xfe/2", b"\xff", b"\xff\xff/1"] {
         service.put(key, "x").await.unwrap();
     }
@@ -161,7 +161,7 @@ async fn the_count_of_shared_entries_has_no_deleted_or_expired_ones() {
 #[tokio::test]
 async fn versions_go_back_to_the_creation_or_to_a_compaction() {
     let nodes = cluster().await;
-    let service = nodes[0].node.handle().service();
+    let service = nodes[0].service();
     service.put("k", "earlier life").await.unwrap();
     service.delete("k").await.unwrap();
     let mut revisions = Vec::new();
@@ -198,14 +198,14 @@ async fn versions_go_back_to_the_creation_or_to_a_compaction() {
 #[tokio::test]
 async fn a_lease_shows_its_first_keys_and_is_not_renewed_by_that() {
     let [ann, _bo, di] = cluster().await;
-    let id = ann.client.grant_lease(MINUTE).await.unwrap().id;
+    let id = ann.client.grant_lease(10 * MINUTE).await.unwrap().id;
     let leased = ConsistentOptions::default().lease(&id);
     for n in (100..203).rev() {
         let key = format!("k{n}");
         ann.client.put_consistent(&key, "", &leased).await.unwrap();
     }
     let lease = di.client.lease(&id).await.unwrap();
-    assert_eq!((&lease.id, lease.ttl_ms), (&id, 60_000));
+    assert_eq!((&lease.id, lease.ttl_ms), (&id, 600_000));
     assert_eq!((lease.keys.len(), lease.key_count), (100, 103));
     assert_eq!([&lease.keys[0], &lease.keys[99]], ["k100", "k199"]);
     eventually("the time runs out", async || {

@@ -164,11 +164,7 @@ async fn a_worker_counts_a_typed_result_and_does_not_wait_for_its_own_claim() {
     let http2 = Http2::connect(ann.settings.client_address).await;
     put(&http2, 1, MIB).await;
     let claim = Arc::new(bo.node.handle().budget().reading(None));
-    let service = bo
-        .node
-        .handle()
-        .service()
-        .counting_in(claim.clone(), DEADLINE);
+    let service = bo.service().counting_in(claim.clone(), DEADLINE);
     for reads in 1..=2 {
         service.range(all()).await.unwrap();
         assert_eq!(claim.bytes() / MIB, reads);

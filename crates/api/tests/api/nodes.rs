@@ -12,6 +12,7 @@ use axum::http::Request;
 use dui_api::{App, Settings, client_router, health_router, serve};
 use dui_client::{Client, Problem, Watch, Watched};
 use dui_node::core::ClusterName;
+use dui_node::service::Service;
 use dui_node::{Node, Options, Port, Provider};
 use http_body_util::BodyExt;
 use tokio::net::TcpListener;
@@ -89,15 +90,21 @@ impl TestNode {
         let server = tokio::spawn(serve(client_port, client_router(app.clone()), stopping));
         let forever = std::future::pending();
         tokio::spawn(serve(health_port, health_router(app.clone()), forever));
+        let client = |at: SocketAddr| Client::new(&at.to_string()).unwrap().with_timeout(DEADLINE);
         Self {
             node,
             app,
             settings,
-            client: Client::new(&settings.client_address.to_string()).unwrap(),
-            health: Client::new(&settings.health_address.to_string()).unwrap(),
+            client: client(settings.client_address),
+            health: client(settings.health_address),
             stop,
             server,
         }
+    }
+
+    /// The service of the node, with a timeout that is long enough for a busy machine.
+    pub(crate) fn service(&self) -> Service {
+        self.node.handle().service().with_timeout(DEADLINE)
     }
 
     /// Starts several nodes that join the first one. Waits until each of them sees

@@ -25,7 +25,7 @@ async fn the_pages_of_a_list_have_each_item_once() {
         .unwrap();
     services.ready().await.unwrap();
     ann.app.use_services(services);
-    let (service, mut held) = (ann.node.handle().service(), Vec::new());
+    let (service, mut held) = (ann.service(), Vec::new());
     eventually("there is a leader", async || service.has_leader().await).await;
     for name in ["b", "a", "c"] {
         ann.client

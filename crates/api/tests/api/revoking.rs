@@ -105,7 +105,7 @@ async fn places(leader: &Service) -> u64 {
 /// `change` is `None` if a line leaves the token file.
 async fn all_end_after(change: Option<Vec<AuthChange>>) {
     let nodes = pair().await;
-    let leader = nodes[0].node.handle().service();
+    let leader = nodes[0].service();
     let request = Request::get("/v1/services/none").header("host", "localhost");
     for node in &nodes {
         let services = Services::start(node.node.handle(), Options::default())

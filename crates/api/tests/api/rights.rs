@@ -35,7 +35,7 @@ pub(crate) async fn pair() -> [TestNode; 2] {
     let leader = TestNode::start("ann", &[]).await;
     let seed = [leader.node.peer_address()];
     let worker = TestNode::start_with("bo", &seed, |it| it.role = Part::Worker).await;
-    let service = worker.node.handle().service();
+    let service = worker.service();
     eventually("the worker writes", async || {
         service.put("db/password", "x").await.is_ok()
     })
@@ -247,7 +247,7 @@ async fn a_token_with_a_prefix_reaches_nothing_else_even_if_only_its_worker_know
 #[tokio::test]
 async fn a_user_sees_only_its_own_locks_and_leases_and_ends_no_other() {
     let [ann, bo] = pair().await;
-    let (leader, worker) = (ann.node.handle().service(), bo.node.handle().service());
+    let (leader, worker) = (ann.service(), bo.service());
     let cy = worker.clone().with_token(&users(&leader, &worker).await);
     assert_eq!(
         worker.get("db/password").await,
@@ -281,7 +281,7 @@ async fn a_user_sees_only_its_own_locks_and_leases_and_ends_no_other() {
 #[tokio::test]
 async fn the_request_id_of_another_client_does_not_yield_its_answer() {
     let [ann, bo] = pair().await;
-    let (leader, worker) = (ann.node.handle().service(), bo.node.handle().service());
+    let (leader, worker) = (ann.service(), bo.service());
     let cy = worker.clone().with_token(&users(&leader, &worker).await);
     let grant = Change::Grant(LeaseGrantRequest { ttl: 60, id: 0 }).once(RequestId::default());
     let theirs = leader.change(grant.clone()).await.unwrap().body;
@@ -293,7 +293,7 @@ async fn the_request_id_of_another_client_does_not_yield_its_answer() {
 #[tokio::test]
 async fn a_watch_ends_with_its_right_and_the_others_go_on() {
     let [ann, bo] = pair().await;
-    let (leader, worker) = (ann.node.handle().service(), bo.node.handle().service());
+    let (leader, worker) = (ann.service(), bo.service());
     let cy = worker.clone().with_token(&users(&leader, &worker).await);
     let (mut shop, mut cart) = (
         cy.watch("shop/").await.unwrap(),
@@ -319,7 +319,7 @@ async fn a_watch_ends_with_its_right_and_the_others_go_on() {
 async fn a_forwarded_watch_ends_when_the_managers_drop_its_token() {
     let [ann, bo] = pair().await;
     ann.app.require_tokens(Some(tokens()));
-    let shop = bo.node.handle().service().with_token("shop");
+    let shop = bo.service().with_token("shop");
     let mut watch = shop.watch("shop/").await.unwrap();
     ann.app
         .require_tokens(Some(crate::tokens::tokens(&[Role::Admin])));
@@ -330,7 +330,7 @@ async fn a_forwarded_watch_ends_when_the_managers_drop_its_token() {
 #[tokio::test]
 async fn no_write_lands_after_the_revocation_of_its_right_is_done() {
     let [ann, bo] = pair().await;
-    let (leader, worker) = (ann.node.handle().service(), bo.node.handle().service());
+    let (leader, worker) = (ann.service(), bo.service());
     let cy = leader.clone().with_token(&users(&leader, &worker).await);
     let write = async || while cy.put("shop/a", vec![0; 1 << 20]).await.is_ok() {};
     let revoke = async {
@@ -350,7 +350,7 @@ async fn no_write_lands_after_the_revocation_of_its_right_is_done() {
 #[tokio::test]
 async fn a_node_with_a_token_file_serves_a_user_until_the_managers_drop_it() {
     let [ann, bo] = pair().await;
-    let (leader, worker) = (ann.node.handle().service(), bo.node.handle().service());
+    let (leader, worker) = (ann.service(), bo.service());
     let token = users(&leader, &worker).await;
     bo.app.require_tokens(Some(tokens()));
     let cy = with(&bo, &token);
@@ -389,7 +389,7 @@ async fn a_node_with_a_token_file_serves_a_user_until_the_managers_drop_it() {
 #[tokio::test]
 async fn a_backup_has_the_users_but_cannot_make_their_tokens() {
     let [ann, bo] = pair().await;
-    let token = users(&ann.node.handle().service(), &bo.node.handle().service()).await;
+    let token = users(&ann.service(), &bo.service()).await;
     let backup = ann.node.handle().backup().await.unwrap();
     let auth = backup.state.kv().auth();
     assert!(auth.is_enabled() && auth.user("cy").is_ok());
@@ -399,7 +399,7 @@ async fn a_backup_has_the_users_but_cannot_make_their_tokens() {
 #[tokio::test]
 async fn a_token_with_the_name_of_a_user_is_not_that_user() {
     let [ann, _] = pair().await;
-    let leader = ann.node.handle().service();
+    let leader = ann.service();
     let login = users(&leader, &leader).await;
     let namesake = Token::new(Role::Write, "cy", "namesake").unwrap();
     let namesake = namesake.with_prefixes(vec!["own/".into()]).unwrap();
@@ -435,12 +435,8 @@ async fn a_token_with_the_name_of_a_user_is_not_that_user() {
 #[tokio::test]
 async fn a_user_who_reads_all_keys_cannot_take_a_lease_without_keys() {
     let [ann, bo] = pair().await;
-    let leader = ann.node.handle().service();
-    let cy = bo
-        .node
-        .handle()
-        .service()
-        .with_token(&users(&leader, &leader).await);
+    let leader = ann.service();
+    let cy = bo.service().with_token(&users(&leader, &leader).await);
     let all = Permission::new(PermissionType::Read, vec![0], vec![0]);
     let reads_all = Grant {
         permission: Some(all),
@@ -472,7 +468,7 @@ async fn a_user_who_reads_all_keys_cannot_take_a_lease_without_keys() {
 #[tokio::test]
 async fn a_voter_refuses_a_deleted_user_at_once() {
     let [ann, _] = pair().await;
-    let leader = ann.node.handle().service();
+    let leader = ann.service();
     let cy = with(&ann, &users(&leader, &leader).await);
     ann.app.require_tokens(Some(tokens()));
     let filter = WatchFilter {

@@ -168,7 +168,7 @@ async fn a_certificate_that_is_not_valid_yet_is_refused_on_both_sides() {
 #[tokio::test]
 async fn the_user_of_a_certificate_is_its_last_common_name_and_never_a_dns_name() {
     let [ann, _] = rights::pair().await;
-    let leader = ann.node.handle().service();
+    let leader = ann.service();
     rights::users(&leader, &leader).await;
     let ours = Authority::new("ours");
     ann.app.use_tls(tls(&ours.sign("ann", &HERE), Some(&ours)));

@@ -334,14 +334,15 @@ async fn two_that_wait_for_a_third_ask_ever_more_seldom_and_found_at_once_when_i
     sees(&bo.handle(), "ann", MemberState::Alive).await;
     let began = Instant::now();
     let before = ann.handle().calls_made();
-    until("ann has asked 30 times", async || {
-        (ann.handle().calls_made() >= before + 30).then_some(())
+    // Each request takes less than a millisecond. So if 30 requests take 400 ms or more, the node
+    // has waited between them. It can take half a minute to make all 30.
+    let is_slow = || began.elapsed() >= Duration::from_millis(400);
+    until("ann asks again and again", async || {
+        let wanted = if is_slow() { 5 } else { 30 };
+        (ann.handle().calls_made() >= before + wanted).then_some(())
     })
     .await;
-    // Each request takes less than a millisecond. So if 30 requests take 400 ms or more, the node
-    // has waited between them.
-    let took = began.elapsed();
-    assert!(took >= Duration::from_millis(400), "{took:?}");
+    assert!(is_slow(), "{:?}", began.elapsed());
     let cy = start("cy").await;
     let all = [&ann, &bo, &cy];
     agree(&all, "three vote", |news| news.voters.len() == 3).await;

@@ -27,7 +27,9 @@ impl Town {
         let free = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr();
         let port = free.unwrap().port();
         Self {
-            cluster: format!("town-{port}").parse().unwrap(),
+            cluster: format!("town-{}-{port}", std::process::id())
+                .parse()
+                .unwrap(),
             discovery_port: asked(port),
         }
     }

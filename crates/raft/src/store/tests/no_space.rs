@@ -47,9 +47,12 @@ async fn a_manager_without_space_for_a_snapshot_goes_on_and_saves_one_later() {
     };
     group.write(created).await.unwrap();
 
+    // Shrink the disk only just before a snapshot is due. If the manager measured a small disk
+    // earlier, it would save a snapshot while one still fits.
+    write(&group, 16, 1_000_000).await;
     // This space is enough for the log alone, but not for the log and a snapshot.
     disk.room(Some(32 * MIB));
-    write(&group, 17, 1_000_000).await;
+    write(&group, 1, 1_000_000).await;
     let why = until("an attempt", || refusal(&group)).await;
     assert!(why.contains("needs at least"), "{why}");
     assert!(why.ends_with("MiB are free; free some space"), "{why}");
