@@ -2,9 +2,11 @@
 #
 #   make run    build dui and watch three nodes find each other; ^C ends it
 #   make check  formatting, lints, licences and quick unit tests: for every edit
-#   make test   everything a change must pass; installs what it needs
+#   make test   unit tests, simulators and real nodes on loopback; needs only Rust and a C compiler
+#   make test-all  everything a change must pass; needs root and Docker, and installs the rest
 #   make deploy-test  more of what runs in containers, about 15 minutes
 #   make compat  compare with each release, and upgrade from it; COMPAT=surface runs one part
+#   make release-check  the long tests of safety and compatibility, within two hours
 #   make soak   the long tests, for many hours; SOAK=store runs one, SOAK=list names them
 #   make bench  the benchmarks, about 35 minutes; BENCH=members runs one, BENCH=list names them
 #   make results  put the results of the latest runs into bench/results and the documents
@@ -16,8 +18,8 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := run
-.PHONY: run check test install fuzz fmt clippy deny unit nodes binary network go python docker docs tools static image image-files deb tarball dist manifests stripped deploy-test docs-site pages \
-	mistakes loopback beside-unit beside-stories copies copies-ui ui lint harness checker compat soak bench results
+.PHONY: run check test test-all release-check install fuzz fmt clippy deny heavy alone binary network go python docker docs tools static image image-files deb tarball dist manifests stripped deploy-test docs-site pages \
+	mistakes loopback beside-heavy beside-stories copies copies-ui ui lint harness checker compat soak bench results
 
 FUZZ_SECONDS ?= 60
 # This machine has the processor x86_64 or aarch64. The binary is built for it.
@@ -36,24 +38,29 @@ install:
 
 # Needs neither root nor Docker.
 check: fmt deny clippy
-	@cargo nextest run --workspace --profile check
+	@xtask/nextest run --workspace --profile check
 
 # The steps use --workspace even for one crate. With -p, dependencies get other features,
-# and cargo builds them again. Tests with real nodes mostly wait. So they run at the same
-# time as the other builds, which get only the processor time that the tests do not use.
-test: tools manifests fmt lint harness binary
-	@$(AT_ONCE) unit loopback beside-unit
-	@$(AT_ONCE) nodes network copies-ui docker beside-stories
+# and cargo builds them again. Includes `tidy`, the rules that no compiler checks (see xtask).
+test:
+	@xtask/nextest run --workspace -E 'not (group(heavy) | group(alone))'
+	@cargo test --quiet --workspace --doc
+
+# Tests with real nodes mostly wait. So they run at the same time as the other builds,
+# which get only the processor time that the tests do not use.
+test-all: tools manifests fmt lint harness test
+	@$(AT_ONCE) heavy loopback beside-heavy
+	@$(AT_ONCE) alone network copies-ui docker beside-stories
 
 # These steps must not wait for the lock of cargo to learn that their binaries are built.
 SUBMAKE = $(MAKE) --no-print-directory --old-file=binary
 AT_ONCE = $(SUBMAKE) --old-file=stripped --jobs --output-sync=target
 IN_TURN = $(SUBMAKE) --jobs=1
 
-beside-unit:
+beside-heavy:
 	@nice -n 19 $(IN_TURN) stripped
 
-# `deny` comes first, so that `nodes` gets the lock of cargo before the builds do.
+# `deny` comes first, so that `alone` gets the lock of cargo before the builds do.
 beside-stories:
 	@nice -n 19 $(IN_TURN) deny clippy mistakes docs
 
@@ -84,29 +91,26 @@ harness: tools
 
 clippy:
 	@cargo clippy --quiet --workspace --all-targets -- -D warnings
+	@cargo clippy --quiet -p dui --no-default-features -- -D warnings
 	@cargo clippy --quiet --workspace --features dui-sim/bugs,dui-groups/simulation --profile test \
 		--test bugs --bin dui-sim --bin dui-groups -- -D warnings
 
-# Required here and in `make test`: two seconds, and five more to install it once,
+# Required here and in `make test-all`: two seconds, and five more to install it once,
 # since it comes as a binary.
 deny:
 	@xtask/deny
 
-# Includes `tidy`, the rules that no compiler checks (see xtask).
-unit:
-	@cargo nextest run --workspace -E 'group(@global)'
-
-# Tests with real nodes or real elections, one at a time.
-nodes:
-	@cargo nextest run --workspace -E 'group(nodes)'
+# The Rust tests that `make test` leaves out. .config/nextest.toml lists them.
+heavy alone:
+	@xtask/nextest run --workspace -E 'group($@)'
 
 # Nodes make mistakes on purpose, which the simulator has to find. Groups of managers in
 # virtual time need a build of their own.
 mistakes:
-	@cargo nextest run --workspace --features dui-sim/bugs --test bugs
-	@cargo nextest run --workspace --features dui-groups/simulation --bin dui-groups
+	@xtask/nextest run --workspace --features dui-sim/bugs --test bugs
+	@xtask/nextest run --workspace --features dui-groups/simulation --bin dui-groups
 
-# Builds the programs of `unit`, and the binary for the tests below.
+# Builds the programs of `test`, and the binary for the tests below.
 binary:
 	@cargo test --quiet --workspace --no-run
 
@@ -138,6 +142,9 @@ checker:
 
 compat: tools binary checker
 	@python3 -m tests.harness.runner soak $(or $(COMPAT),compat/)
+
+release-check: tools binary checker
+	@python3 -m tests.harness.runner release
 
 # A program that needs the release binary or the image builds it.
 soak: tools $(if $(filter list,$(SOAK)),,binary checker)
@@ -188,7 +195,6 @@ deploy-test: $(if $(DUI_BIN),,stripped)
 	@python3 -m tests.deploy.swarm "$(DEPLOYED)"
 
 docs:
-	@cargo test --quiet --workspace --doc
 	@RUSTDOCFLAGS="-D warnings" cargo doc --quiet --workspace --no-deps
 
 # The documents as a site. mdBook is installed at the first call.

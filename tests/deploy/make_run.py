@@ -1,19 +1,23 @@
 """In a new clone, `make run` shows three running nodes, `make install` works, and `make test` passes.
 
 The show clones the HEAD of this repository, so uncommitted changes do not count. `make
-run` runs in a pseudo-terminal with 80 columns, and ends with Ctrl-C.
+run` runs in a pseudo-terminal with 80 columns, and ends with Ctrl-C. If root starts the show,
+`make` runs as the user `nobody`, with a copy of the Rust toolchain.
 """
 
 import errno
 import fcntl
 import os
+import pathlib
 import pty
+import pwd
 import re
 import select
 import shutil
 import signal
 import struct
 import subprocess
+import tempfile
 import termios
 import time
 
@@ -22,20 +26,32 @@ from tests.harness import lab, verdict
 BUILD_S = 1800
 VIEW_S = 10
 ESCAPES = re.compile(rb"\x1b\[[0-9;?]*[A-Za-z]|\x1b[()][A-Z0-9]|\x1b[=>]")
+NOBODY = pwd.getpwnam("nobody")
+AS_NOBODY = ["setpriv", f"--reuid={NOBODY.pw_uid}", f"--regid={NOBODY.pw_gid}", "--clear-groups"]
+MAKE = [*AS_NOBODY, "make"] if os.geteuid() == 0 else ["make"]
 
 
 def main(show):
     lab.need("git", "apt-get install git")
     lab.need("make", "apt-get install make")
-    clone = show.dir / "clone"
-    subprocess.run(["git", "clone", "-q", str(lab.REPO), str(clone)], check=True)
     env = {k: v for k, v in os.environ.items() if not k.startswith("DUI_") and k != "CARGO_TARGET_DIR"}
-    try:
+    with tempfile.TemporaryDirectory(prefix="dui-make-run-") as home:
+        clone = pathlib.Path(home) / "clone"
+        subprocess.run(["git", "clone", "-q", "--no-hardlinks", str(lab.REPO), str(clone)], check=True)
+        if os.geteuid() == 0:
+            env |= give_to_nobody(clone.parent)
         view_of_three(show, clone, env)
         installs(show, clone, env)
         tests_are_green(show, clone, env)
-    finally:
-        shutil.rmtree(clone, ignore_errors=True)
+
+
+def give_to_nobody(home: pathlib.Path) -> dict[str, str]:
+    """Makes `home` the home of `nobody`, with Rust in it. Returns the variables of that user."""
+    toolchain = subprocess.check_output(["rustc", "--print", "sysroot"], text=True).strip()
+    for part in ("bin", "lib"):
+        shutil.copytree(pathlib.Path(toolchain) / part, home / "rust" / part, symlinks=True)
+    subprocess.run(["chown", "-R", f"{NOBODY.pw_uid}:{NOBODY.pw_gid}", home], check=True)
+    return {"HOME": str(home), "CARGO_HOME": f"{home}/.cargo", "PATH": f"{home}/rust/bin:/usr/bin:/bin"}
 
 
 def view_of_three(show, clone, env):
@@ -44,7 +60,7 @@ def view_of_three(show, clone, env):
     pid, terminal = pty.fork()
     if pid == 0:
         os.chdir(clone)
-        os.execvpe("make", ["make", "run"], {**env, "TERM": "xterm", "COLUMNS": "80"})
+        os.execvpe(MAKE[0], [*MAKE, "run"], {**env, "TERM": "xterm", "COLUMNS": "80"})
     fcntl.ioctl(terminal, termios.TIOCSWINSZ, struct.pack("HHHH", 24, 80, 0, 0))
     output, seen = b"", None
     try:
@@ -113,14 +129,14 @@ def session(pid):
 def installs(show, clone, env):
     """Runs `make install`. The binary goes into the clone, so the user's own dui is not replaced."""
     root = clone / "target" / "installed"
-    show.passes("`make install` works", "make", "install", cwd=clone, env={**env, "CARGO_INSTALL_ROOT": str(root)})
+    show.passes("`make install` works", *MAKE, "install", cwd=clone, env={**env, "CARGO_INSTALL_ROOT": str(root)})
     show.must((root / "bin" / "dui").is_file(), "`make install` installs bin/dui")
 
 
 def tests_are_green(show, clone, env):
     """Runs `make test` in the same clone."""
     started = time.time()
-    result = subprocess.run(["make", "test"], cwd=clone, env=env, text=True,
+    result = subprocess.run([*MAKE, "test"], cwd=clone, env=env, text=True,
                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
     for line in result.stdout.splitlines()[-20:]:
         show.say("     | " + line)
@@ -129,5 +145,6 @@ def tests_are_green(show, clone, env):
 
 if __name__ == "__main__":
     verdict.run("make-run", main, namespace=False, limits=[
-        "in a clean clone `make run` shows three nodes that see each other, `make install` works, and `make test` passes",
+        "in a clean clone and without root, `make run` shows three nodes that see each other, "
+        "`make install` works, and `make test` passes",
     ])
