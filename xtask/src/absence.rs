@@ -15,6 +15,7 @@ pub const CRATES: &[&str] = &[
     "crates/raft/src/",
     "crates/node/src/",
     "crates/api/src/",
+    "crates/dui/src/",
     "crates/cli/src/",
 ];
 

@@ -53,8 +53,13 @@ const CRATES: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "dui",
+        &["dui-api", "dui-services", "dui-node", "dui-client"],
+    ),
+    (
         "dui-cli",
         &[
+            "dui",
             "dui-api",
             "dui-etcd",
             "dui-services",

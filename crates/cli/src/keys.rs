@@ -16,13 +16,12 @@ use std::path::Path;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use dui::files::access::{create, foreign_owner, others_write, permissions, unreadable};
+use dui::files::text_file;
 use dui_node::core::Keyring;
 use nix::sys::prctl;
 use nix::unistd::Uid;
 use zeroize::Zeroizing;
-
-use crate::access::{create, foreign_owner, others_write, permissions, unreadable};
-use crate::text_file;
 
 const KEY_BYTES: usize = 32;
 /// The maximum number of bytes that are read from a key file. A real key file is much smaller. The

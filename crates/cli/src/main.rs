@@ -9,7 +9,6 @@
 //! - 78: the configuration is wrong
 //! - 128 + n: the process got the signal n for the second time
 
-mod access;
 mod allocator;
 mod args;
 mod ask;
@@ -23,24 +22,20 @@ mod doctor;
 mod etcd_json;
 mod exec;
 mod failure;
-mod file_version;
 mod free_files;
 mod glob;
 mod guard;
 mod handler;
 mod keys;
-mod listeners;
 mod local;
 mod log;
 mod managers_key;
 mod migrate;
-mod owner;
 mod pages;
 mod parent;
 mod plan;
 mod rotation;
 mod run;
-mod save;
 mod screen;
 mod self_signed;
 mod service;
@@ -52,7 +47,6 @@ mod supervisor;
 mod table;
 mod tenure;
 mod text;
-mod text_file;
 mod time;
 mod tls_files;
 mod token;

@@ -7,12 +7,12 @@ use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
+use dui::files::access::{foreign_owner, unreadable};
+use dui::files::text_file;
 use dui_node::core::ManagersKeys;
 use zeroize::Zeroizing;
 
-use crate::access::{foreign_owner, unreadable};
 use crate::keys::{FILE_BYTES_MAX, KeyFile, deliver, judge, random};
-use crate::text_file;
 
 /// Reads the file of a node.
 pub(crate) fn read(path: &Path) -> KeyFile<ManagersKeys> {

@@ -15,6 +15,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::CommandFactory;
+use dui::http::listeners::{self, Listeners, Mover};
+use dui::http::owner;
 use dui_api::{Tls, Tokens};
 use dui_node::core::{Keyring, ManagersKeys};
 use dui_node::kv::Limits;
@@ -35,7 +37,6 @@ use crate::allocator::give_memory_back;
 use crate::args::{Cli, RunArgs};
 use crate::backup::Schedule;
 use crate::failure::{CONFIG, FAILED, Failure};
-use crate::listeners::{self, Listeners, Mover};
 use crate::log::{ALWAYS, Log, name_node};
 use crate::parent::{end_with, raise_own_file_limit};
 use crate::screen::Screen;
@@ -44,7 +45,7 @@ use crate::signals::{Children, Signals};
 use crate::tls_files::TlsFiles;
 use crate::token_file::TokenFile;
 use crate::version::version;
-use crate::{handler, keys, managers_key, owner, plan, rotation, service, stderr, supervisor};
+use crate::{handler, keys, managers_key, plan, rotation, service, stderr, supervisor};
 
 /// The shutdown waits for the node to leave the cluster. It waits at most `--leave-timeout` plus
 /// this margin. With the default settings, the whole shutdown should take at most 10 s, because

@@ -12,6 +12,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use dui::files::access::create;
 use dui_api::{Role, Token};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
@@ -19,7 +20,6 @@ use rcgen::{
 };
 use zeroize::Zeroizing;
 
-use crate::access::create;
 use crate::failure::Failure;
 use crate::text::Text;
 

@@ -11,6 +11,9 @@ use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use dui::files::access::{others_write, permissions, unreadable, warn_of_owner};
+use dui::files::file_version::FileVersion;
+use dui::files::text_file;
 use dui_api::{App, BadTls, Tls};
 use dui_client::rfc3339;
 use dui_node::limited;
@@ -18,11 +21,9 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use zeroize::Zeroizing;
 
-use crate::access::{others_write, permissions, unreadable, warn_of_owner};
-use crate::file_version::FileVersion;
+use crate::keys;
 use crate::settings::{MinVersion, Settings};
 use crate::signals::Signals;
-use crate::{keys, text_file};
 
 /// How often the node checks the TLS files for changes.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);

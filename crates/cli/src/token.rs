@@ -10,12 +10,12 @@ use std::path::Path;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use dui::files::access::{create, unreadable};
+use dui::files::text_file;
 use dui_api::{Role, Token};
 use zeroize::Zeroizing;
 
-use crate::access::{create, unreadable};
 use crate::failure::Failure;
-use crate::text_file;
 
 const TOKEN_BYTES: usize = 32;
 /// The maximum number of bytes that are read from a token file. The limit exists because the user
@@ -107,11 +107,17 @@ pub(crate) fn generate(
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     #![allow(clippy::unwrap_used)]
     use dui_api::Tokens;
 
     use super::*;
+
+    /// The text as Windows PowerShell writes it.
+    pub(crate) fn of_powershell(text: &str) -> Vec<u8> {
+        let text = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        text.encode_utf16().flat_map(u16::to_le_bytes).collect()
+    }
 
     #[test]
     fn the_line_is_for_nodes_and_the_rest_for_the_client() {
@@ -136,7 +142,7 @@ mod tests {
         let secret = of_file(&path).unwrap();
         let known = Token::new(Role::Admin, "ops", &secret).unwrap();
         assert_eq!(known.to_string(), line.trim_end());
-        std::fs::write(&path, text_file::tests::of_powershell(&secret)).unwrap();
+        std::fs::write(&path, of_powershell(&secret)).unwrap();
         assert_eq!(of_file(&path).unwrap(), secret);
         let again = generate(Role::Admin, "ops", Vec::new(), Vec::new(), Some(&path)).unwrap_err();
         assert!(again.text.contains("left as it is"), "{}", again.text);

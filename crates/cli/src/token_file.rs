@@ -9,14 +9,14 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use dui::files::access::{others_write, permissions, unreadable, warn_of_owner};
+use dui::files::file_version::FileVersion;
+use dui::files::text_file;
 use dui_api::{App, Tokens};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::access::{others_write, permissions, unreadable, warn_of_owner};
-use crate::file_version::FileVersion;
 use crate::signals::Signals;
-use crate::text_file;
 
 /// How often the node checks the token file for changes.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);

@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
+use dui::http::owner;
 use dui_client::{Client, Code, Error, LeaveOutcome, Probe};
 
 use super::client::{client, client_of_one};
 use crate::args::{ForgetArgs, HealthArgs, LeaveArgs};
 use crate::failure::{FAILED, Failure};
+use crate::local;
 use crate::screen::Screen;
 use crate::text::Text;
-use crate::{local, owner};
 
 /// Makes the node leave its cluster. Without `--wait`, this function returns as soon as the node
 /// begins to leave.

@@ -7,16 +7,17 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use dui::files::access::unreadable;
+use dui::files::text_file;
 use dui_api::{BadTls, Tls};
 use dui_client::{Client, SelfInfo};
 use zeroize::Zeroizing;
 
-use crate::access::unreadable;
 use crate::args::{Address, Ask};
 use crate::context::chosen;
 use crate::failure::Failure;
+use crate::local;
 use crate::token::{self, Secret};
-use crate::{local, text_file};
 
 /// How long a command waits for each node when it searches for nodes on this host. Slower nodes are
 /// ignored.

@@ -3,6 +3,7 @@
 use std::io::{self, Read};
 use std::path::Path;
 
+use dui::files::save::Draft;
 use dui_client::{Client, rfc3339};
 use dui_node::consensus::backup::Loading;
 use dui_node::kv::Store;
@@ -13,7 +14,6 @@ use crate::args::BackupArgs;
 use crate::ask::client;
 use crate::bar::Bar;
 use crate::failure::Failure;
-use crate::save::Draft;
 use crate::screen::Screen;
 use crate::signals::{Children, Signals};
 use crate::text::Text;

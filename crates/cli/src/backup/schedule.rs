@@ -14,6 +14,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
+use dui::files::save::Draft;
 use dui_api::App;
 use dui_node::Handle;
 use dui_node::kv::Level;
@@ -26,7 +27,6 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use super::title::Title;
-use crate::save::Draft;
 use crate::settings::Settings;
 
 /// The longest pause after a backup has failed.

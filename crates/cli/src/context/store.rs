@@ -9,12 +9,12 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use dui::files::access::{others_write, permissions, unreadable};
+use dui::files::save::save;
+use dui::files::text_file;
 use serde::{Deserialize, Serialize};
 
-use crate::access::{others_write, permissions, unreadable};
 use crate::failure::Failure;
-use crate::save::save;
-use crate::text_file;
 
 const BYTES_MAX: u64 = 1 << 20;
 
@@ -138,7 +138,7 @@ mod tests {
         assert!(refused.text.contains("chmod go-w"), "{}", refused.text);
         set_permissions(&path, Permissions::from_mode(0o644)).unwrap();
         assert!(Contexts::load(&path).is_ok());
-        let saved = text_file::tests::of_powershell(&std::fs::read_to_string(&path).unwrap());
+        let saved = crate::token::tests::of_powershell(&std::fs::read_to_string(&path).unwrap());
         std::fs::write(&path, saved).unwrap();
         assert_eq!(Contexts::load(&path).unwrap().contexts["lab"], lab);
         std::fs::write(&path, "{\"contexts\": 1}").unwrap();

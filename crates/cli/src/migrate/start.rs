@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use dui::files::text_file;
 use dui_client::Error;
 use dui_node::consensus::state::revision_after;
 use zeroize::Zeroizing;
@@ -18,7 +19,6 @@ use crate::ask::{client, client_at};
 use crate::failure::Failure;
 use crate::text::Text;
 use crate::text::escape;
-use crate::text_file;
 
 /// The gRPC codes with which a node declines to adopt entries: the role is too low, a manager is
 /// too old, or the leader is.

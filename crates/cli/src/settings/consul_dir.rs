@@ -4,11 +4,11 @@ use std::fs::{File, read_dir};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use dui::files::text_file;
 use dui_api::ConsulFiles;
 use dui_services::catalog::Definition;
 
 use super::service::check_commands;
-use crate::text_file;
 
 const FILE_BYTES_MAX: u64 = 4 << 20;
 const INSTANCES_MAX: usize = 1_000;

@@ -7,6 +7,7 @@
 use std::fs::File;
 use std::path::Path;
 
+use dui::files::access::unreadable;
 use dui_services::catalog::Definition;
 use toml::de::{DeTable, DeValue};
 
@@ -14,7 +15,6 @@ use super::service;
 use super::table::Setting;
 use super::unknown::nearest;
 use super::value::Shape;
-use crate::access::unreadable;
 
 /// The maximum size of the settings file, in bytes. A file with all settings and comments is much
 /// smaller.
@@ -57,7 +57,7 @@ pub(super) fn read(path: &Path) -> Result<Contents, Vec<String>> {
 }
 
 fn contents(path: &Path) -> Result<String, String> {
-    let text = File::open(path).and_then(|file| crate::text_file::read(file, FILE_BYTES_MAX));
+    let text = File::open(path).and_then(|file| dui::files::text_file::read(file, FILE_BYTES_MAX));
     Ok(text.map_err(|error| unreadable(path, &error))?.to_string())
 }
 

@@ -12,6 +12,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::mem::take;
 
+use dui::files::text_file::Stream;
 use dui_client::Client;
 
 use self::record::{Losses, Record};
@@ -25,7 +26,6 @@ use crate::failure::Failure;
 use crate::screen::Screen;
 use crate::stderr;
 use crate::text::Text;
-use crate::text_file::Stream;
 
 /// Reads entries from a file, and writes them to the cluster.
 pub(crate) async fn import(args: ImportArgs) -> Result<(), Failure> {

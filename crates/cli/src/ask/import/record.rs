@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use dui::files::text_file::utf8;
 use dui_api::TTL_MAX;
 use dui_client::Binary;
 use serde::Deserialize;
@@ -21,7 +22,6 @@ use serde_json::Value;
 
 use super::bounded::{Names, Scalar};
 use super::split::{Kind, Piece};
-use crate::text_file::utf8;
 use crate::time::parse_duration;
 
 /// Fields that describe an earlier write. A new write gets its own.

@@ -11,7 +11,7 @@
 
 use std::io::{self, BufRead};
 
-use crate::text_file::MARK;
+use dui::files::text_file::MARK;
 
 /// After this many bytes, the end of a record that is too large is no longer searched.
 const MEASURED_BYTES_MAX: usize = 128 << 20;

@@ -11,6 +11,7 @@ mod words;
 
 use std::io::ErrorKind;
 
+use dui::files::text_file;
 use dui_client::Error;
 use serde_json::Value;
 
@@ -21,8 +22,8 @@ use super::value::shown;
 use crate::args::TxnArgs;
 use crate::failure::{FAILED, Failure};
 use crate::screen::Screen;
+use crate::stderr;
 use crate::text::Text;
-use crate::{stderr, text_file};
 
 /// The maximum size of the input file. A node accepts at most 10 MiB, and base64 adds a third.
 const BYTES_MAX: u64 = 16 << 20;

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 /// # Errors
 /// If an I/O operation fails. Even then, the file has either its complete old content or the
 /// complete new content.
-pub(crate) fn save(file: &Path, bytes: &[u8]) -> io::Result<()> {
+pub fn save(file: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut draft = Draft::new(file)?;
     draft.write(bytes)?;
     draft.finish()
@@ -18,7 +18,7 @@ pub(crate) fn save(file: &Path, bytes: &[u8]) -> io::Result<()> {
 
 /// A temporary file that will replace a target file in the same directory. If the draft is dropped
 /// before [`Self::finish`], the temporary file is removed, and the target file does not change.
-pub(crate) struct Draft {
+pub struct Draft {
     contents: File,
     temporary: PathBuf,
     file: PathBuf,
@@ -30,7 +30,7 @@ impl Draft {
     ///
     /// # Errors
     /// If an I/O operation fails.
-    pub(crate) fn new(file: &Path) -> io::Result<Self> {
+    pub fn new(file: &Path) -> io::Result<Self> {
         // Refuse a target that is not a regular file, such as /dev/null. The rename would replace
         // the device with a regular file.
         match fs::metadata(file) {
@@ -67,7 +67,7 @@ impl Draft {
     ///
     /// # Errors
     /// If an I/O operation fails.
-    pub(crate) fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+    pub fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.contents.write_all(bytes)
     }
 
@@ -76,7 +76,7 @@ impl Draft {
     ///
     /// # Errors
     /// If an I/O operation fails.
-    pub(crate) fn finish(self) -> io::Result<()> {
+    pub fn finish(self) -> io::Result<()> {
         let dir = match self.file.parent() {
             Some(dir) if !dir.as_os_str().is_empty() => dir,
             _ => Path::new("."),

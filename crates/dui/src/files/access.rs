@@ -14,13 +14,13 @@ use nix::unistd::geteuid;
 
 /// Returns the permission bits of a file. Returns `None` if the file is neither a regular file nor
 /// a pipe. The permissions of other file types, such as terminals, do not protect the data.
-pub(crate) fn permissions(found: &Metadata) -> Option<u32> {
+pub fn permissions(found: &Metadata) -> Option<u32> {
     let protected = found.file_type().is_file() || found.file_type().is_fifo();
     protected.then(|| found.mode() & 0o777)
 }
 
 /// Whether these permissions allow anyone other than the owner to write the file.
-pub(crate) fn others_write(permissions: u32) -> bool {
+pub fn others_write(permissions: u32) -> bool {
     permissions & 0o022 != 0
 }
 
@@ -30,7 +30,7 @@ pub(crate) fn others_write(permissions: u32) -> bool {
 /// The file is not refused, because a different owner can be legitimate. For example, a file that
 /// is mounted into a container has the uid of a host user. In a rootless container, the host's root
 /// has the uid of `nobody`. With `sudo`, a node reads the files of the user that started it.
-pub(crate) fn foreign_owner(path: &Path, found: &Metadata) -> Option<String> {
+pub fn foreign_owner(path: &Path, found: &Metadata) -> Option<String> {
     let (us, owner, place) = (geteuid().as_raw(), found.uid(), path.display());
     let is_foreign = permissions(found).is_some() && owner != us && owner != 0;
     is_foreign.then(|| {
@@ -42,7 +42,7 @@ pub(crate) fn foreign_owner(path: &Path, found: &Metadata) -> Option<String> {
 }
 
 /// Logs the warning of [`foreign_owner`], if there is one.
-pub(crate) fn warn_of_owner(path: &Path, found: &Metadata) {
+pub fn warn_of_owner(path: &Path, found: &Metadata) {
     if let Some(reason) = foreign_owner(path, found) {
         tracing::warn!(target: "dui", event = "file_of_another_user", reason);
     }
@@ -52,7 +52,7 @@ pub(crate) fn warn_of_owner(path: &Path, found: &Metadata) {
 ///
 /// # Errors Fails if the file exists or cannot be written. In both cases, no new file is left
 /// behind.
-pub(crate) fn create(path: &Path, secret: &str) -> Result<(), String> {
+pub fn create(path: &Path, secret: &str) -> Result<(), String> {
     let place = path.display();
     let mut file = OpenOptions::new()
         .write(true)
@@ -81,7 +81,7 @@ fn whole_or_none(path: &Path, written: io::Result<()>) -> io::Result<()> {
 }
 
 /// Returns a message that explains why this process cannot read the file, and what to do.
-pub(crate) fn unreadable(path: &Path, error: &io::Error) -> String {
+pub fn unreadable(path: &Path, error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::PermissionDenied => {}
         io::ErrorKind::FileTooLarge => return format!("{error}: check that the path is right"),

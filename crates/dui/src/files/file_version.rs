@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt;
 
 /// One version of a file. For a symbolic link, this describes the target of the link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct FileVersion {
+pub struct FileVersion {
     device: u64,
     inode: u64,
     bytes: u64,
@@ -15,7 +15,7 @@ pub(crate) struct FileVersion {
 }
 
 impl FileVersion {
-    pub(crate) fn of(found: &Metadata) -> Self {
+    pub fn of(found: &Metadata) -> Self {
         Self {
             device: found.dev(),
             inode: found.ino(),

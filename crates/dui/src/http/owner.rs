@@ -35,7 +35,7 @@ fn name(client: SocketAddr) -> io::Result<net::SocketAddr> {
 }
 
 /// Serves the node's own user and root. `client` is the address of the client port.
-pub(crate) fn serve(app: App, client: SocketAddr) {
+pub fn serve(app: App, client: SocketAddr) {
     let listener = name(client).and_then(|name| net::UnixListener::bind_addr(&name));
     let listener = listener.and_then(|it| it.set_nonblocking(true).map(|()| it));
     match listener.and_then(UnixListener::from_std) {
@@ -90,10 +90,10 @@ async fn answer(app: App, mut stream: UnixStream, user: u32) -> io::Result<()> {
 }
 
 /// A node that has begun to leave.
-pub(crate) struct Leaving(UnixStream);
+pub struct Leaving(UnixStream);
 
 /// Asks the node at `address` to leave. `None` unless it runs on this host, and this user may.
-pub(crate) async fn leave(address: &str) -> Option<Leaving> {
+pub async fn leave(address: &str) -> Option<Leaving> {
     let address = address.rsplit("//").next()?.trim_end_matches('/');
     let address: SocketAddr = address.replace("localhost", "127.0.0.1").parse().ok()?;
     let name = name(address).ok().filter(|_| address.ip().is_loopback())?;
@@ -106,7 +106,7 @@ pub(crate) async fn leave(address: &str) -> Option<Leaving> {
 
 impl Leaving {
     /// Waits until the node has left.
-    pub(crate) async fn outcome(self) -> io::Result<LeaveOutcome> {
+    pub async fn outcome(self) -> io::Result<LeaveOutcome> {
         let mut json = Vec::new();
         self.0
             .take(OUTCOME_BYTES_MAX)

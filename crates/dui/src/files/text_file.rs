@@ -11,7 +11,7 @@ use dui_node::limited;
 use zeroize::Zeroizing;
 
 /// The byte order mark, in UTF-8.
-pub(crate) const MARK: &[u8] = "\u{feff}".as_bytes();
+pub const MARK: &[u8] = "\u{feff}".as_bytes();
 /// How many bytes are read at a time.
 const CHUNK_BYTES: usize = 16 << 10;
 /// How many bytes at the start of a file decide its encoding.
@@ -21,7 +21,7 @@ const HEAD_BYTES: usize = 4;
 ///
 /// # Errors
 /// `FileTooLarge`, `InvalidData` if the file is not text, or the error of `input`.
-pub(crate) fn read(input: impl Read, bytes_max: u64) -> io::Result<Zeroizing<String>> {
+pub fn read(input: impl Read, bytes_max: u64) -> io::Result<Zeroizing<String>> {
     let mut bytes = whole(input, bytes_max)?;
     utf8(&bytes, 1).map_err(invalid)?;
     let text = String::from_utf8(take(&mut *bytes));
@@ -30,7 +30,7 @@ pub(crate) fn read(input: impl Read, bytes_max: u64) -> io::Result<Zeroizing<Str
 
 /// Reads a PEM file, and removes the spaces around its lines. The comments between the sections
 /// can have any encoding.
-pub(crate) fn read_pem(input: impl Read) -> io::Result<Zeroizing<Vec<u8>>> {
+pub fn read_pem(input: impl Read) -> io::Result<Zeroizing<Vec<u8>>> {
     /// A bundle of all public certificate authorities has about 256 KiB.
     const BYTES_MAX: u64 = 4 << 20;
     let bytes = whole(input, BYTES_MAX)?;
@@ -43,7 +43,7 @@ pub(crate) fn read_pem(input: impl Read) -> io::Result<Zeroizing<Vec<u8>>> {
 }
 
 /// Checks that a part of a file is UTF-8. The part begins in the line `first_line`.
-pub(crate) fn utf8(bytes: &[u8], first_line: u64) -> Result<&str, String> {
+pub fn utf8(bytes: &[u8], first_line: u64) -> Result<&str, String> {
     std::str::from_utf8(bytes).map_err(|error| {
         if bytes.contains(&0) {
             return BINARY.into();
@@ -102,7 +102,7 @@ fn plain_lines(bytes: &[u8]) -> Zeroizing<Vec<u8>> {
 
 /// A text file of any size, converted to UTF-8 without a byte order mark. Line ends are unchanged.
 /// A file that is not UTF-16 passes unchecked, so use [`utf8`] on its parts.
-pub(crate) struct Stream<R> {
+pub struct Stream<R> {
     input: R,
     encoding: Encoding,
     /// Bytes from `input` that are not converted yet.
@@ -123,7 +123,7 @@ enum Encoding {
 
 impl<R: Read> Stream<R> {
     /// Reads the first bytes, and decides the encoding.
-    pub(crate) fn new(input: R) -> io::Result<Self> {
+    pub fn new(input: R) -> io::Result<Self> {
         // The buffers never grow: UTF-8 needs at most three bytes for two bytes of UTF-16.
         let mut stream = Self {
             input,
@@ -235,12 +235,12 @@ impl<R: Read> Read for Stream<R> {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
     /// The text as Windows PowerShell writes it: UTF-16 with a byte order mark, and CRLF.
-    pub(crate) fn of_powershell(text: &str) -> Vec<u8> {
+    fn of_powershell(text: &str) -> Vec<u8> {
         let text = format!("\u{feff}{}", text.replace('\n', "\r\n"));
         text.encode_utf16().flat_map(u16::to_le_bytes).collect()
     }

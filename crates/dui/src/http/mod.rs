@@ -1,0 +1,4 @@
+//! HTTP: the client port and the health port.
+
+pub mod listeners;
+pub mod owner;
