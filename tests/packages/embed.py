@@ -1,30 +1,34 @@
-"""A new crate embeds a manager, from the git URL and from the packaged crates, in under 5 MiB.
+"""A new crate that depends only on `dui` gets the node of `dui run`, from the git URL and from the packaged crates.
 
-The limit is for the anonymous memory of the whole process. PACKAGES_PROFILE=dev shortens the builds.
+PACKAGES_PROFILE=dev shortens the builds.
 """
 
+import contextlib
 import json
 import pathlib
 import shutil
+import subprocess
 
-from tests.harness import lab, verdict
+from tests.harness import lab, net, verdict
 from tests.packages import user
 from tests.packages.manifests import VERSION
 
-ANONYMOUS_MIB_MAX = 5
+ANONYMOUS_MIB_AIM = 5
+EMMA = "https://127.0.0.1:7777"
 MANIFEST = """\
 [package]
 name = "{name}"
 edition = "2024"
 
 [dependencies]
-tokio = {{ version = "1", features = ["macros", "rt"] }}
-dui-kv = {source}
-dui-node = {source}
+dui = {source}
 """
 
 
 def main(show):
+    lab.need("etcdctl", "make tools")
+    lab.need("dig", "make tools")
+    show.binary = str(pathlib.Path(lab.binary()).resolve())
     with user.empty_directory() as directory:
         show.say(f"     building with the profile {user.PROFILE}")
         programs = [
@@ -33,9 +37,50 @@ def main(show):
         ]
         lab.enter_namespace()
         for program in programs:
-            mib = anonymous_mib(program, show.dir / program.name)
-            limit = f"limit {ANONYMOUS_MIB_MAX} MiB"
-            show.must(mib < ANONYMOUS_MIB_MAX, f"{program.name}: leads and writes with {mib:.1f} MiB, {limit}")
+            show.say(f"     {program.name}")
+            with contextlib.chdir(directory / program.name):
+                story(show, program)
+            show.end_processes()
+
+
+def story(show, program):
+    def ask(*words, ca="tls"):
+        """What a command prints if the embedded node answers it."""
+        argv = [show.binary, *words, "--addr", EMMA, "--ca-file", f"{ca}/ca.pem"]
+        done = subprocess.run(argv, capture_output=True, text=True)
+        return "" if done.returncode else done.stdout
+
+    def wait(what, condition):
+        return net.wait_for(what, condition, user.PATIENCE_S)
+
+    for name in "tls", "next":
+        user.succeed(show.binary, "tls", "self-signed", "--out", name)
+    emma = show.spawn([program], log=show.dir / f"{program.name}.log")
+    wait("the program leads", lambda: ask("put", "greeting", "hello", "--consistent", "--json"))
+    mib = anonymous_mib(emma.pid)
+    show.aim(mib < ANONYMOUS_MIB_AIM, f"{program.name}: {mib:.1f} MiB of anonymous memory, aim {ANONYMOUS_MIB_AIM}")
+
+    cluster = show.cluster(tag=program.name)
+    ann, _ = (cluster.start("--data-dir", name, role="manager") for name in ("ann", "bo"))
+    cluster.wait("both know a leader", cluster.leader, user.PATIENCE_S)
+    wait("three vote", lambda: len(ann.get("/v1/leader")["voters"]) == 3)
+    for place in [f"--endpoints={EMMA}", "--cacert=tls/ca.pem"], [f"--endpoints={ann.client}"]:
+        user.succeed("etcdctl", *place, "snapshot", "save", "snapshot")
+        show.must(b"greeting" in pathlib.Path("snapshot").read_bytes(), f"etcdctl {place[0]} saves a snapshot")
+    show.must(ann.get("/v1/leader")["name"] == "emma", "it leads two nodes of `dui run`")
+    record = user.succeed("dig", "+short", "@127.0.0.1", "-p8600", "web.service.dui", "SRV")
+    show.must(" 8080 " in record, f"it answers DNS: {record.strip()}")
+
+    ask("leader", "move", ann.name)
+    report = wait("it writes under its lock", lambda: ask("get", "report", "--consistent"))
+    show.must((report, ann.get("/v1/leader")["name"]) == ("by a follower", ann.name), "it takes a lock as a follower")
+
+    for name in "server.pem", "server.key":
+        shutil.copy(f"next/{name}", "tls")
+    wait("it shows the new certificate", lambda: ask("members", ca="next"))
+    show.must(not ask("members"), "it has reloaded its certificate")
+    ask("leave", ca="next")
+    show.must(emma.wait(user.PATIENCE_S) == 0, "it ends after `dui leave`")
 
 
 def packaged(directory):
@@ -44,7 +89,7 @@ def packaged(directory):
     user.cargo("package", "--workspace", "--manifest-path", "clone/Cargo.toml")
     shutil.rmtree("clone")
     flags = []
-    for crate in directory.glob(f"target/package/dui-*-{VERSION}.crate"):
+    for crate in directory.glob(f"target/package/dui*-{VERSION}.crate"):
         user.succeed("tar", "--extract", "--file", crate)
         name = crate.stem.removesuffix(f"-{VERSION}")
         flags += ["--config", f'patch.crates-io.{name}.path="{directory / crate.stem}"']
@@ -63,8 +108,9 @@ def build(crate, source, *flags):
     return pathlib.Path(program)
 
 
-def anonymous_mib(*argv):
-    return int(user.succeed(*argv, timeout=2 * user.PATIENCE_S)) / 1024
+def anonymous_mib(pid):
+    words = pathlib.Path(f"/proc/{pid}/smaps_rollup").read_text().split()
+    return int(words[words.index("Anonymous:") + 1]) / 1024
 
 
 if __name__ == "__main__":

@@ -1,50 +1,21 @@
-//! Manager: the program that embed.py builds. It prints anonymous memory in KiB.
-//!
-//! Its argument is a data directory. It measures the whole process, once its node leads and has
-//! stored an entry.
+//! Manager: the program that embed.py builds. Its only dependency is `dui`.
 
-use std::error::Error;
-use std::time::Duration;
-use std::{env, fs};
+use dui::{Config, Event, Server, services::Definition};
 
-use dui_kv::{Change, PutRequest};
-use dui_node::core::Role;
-use dui_node::{Node, Options};
-
-type Kib = Result<u64, Box<dyn Error>>;
-
-#[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<(), Box<dyn Error>> {
-    let directory = env::args().nth(1).ok_or("name a data directory")?;
-    println!("{}", manager(&directory).await?);
-    Ok(())
-}
-
-async fn manager(directory: &str) -> Kib {
-    let options = Options {
-        role: Role::Manager,
-        expect: Some(1),
-        data_dir: Some(directory.into()),
-        ..Options::default()
-    };
-    let node = Node::start(options).await?;
-    let entries = node.handle().consistent();
-    entries.leader(Duration::from_secs(60)).await?;
-    let before = entries.read().await?.revision();
-    let put = PutRequest {
-        key: b"greeting".to_vec(),
-        value: b"hello".to_vec(),
-        ..PutRequest::default()
-    };
-    entries.write(Change::Put(put)).await?;
-    assert!(entries.read().await?.revision() > before);
-    let kib = anonymous();
-    node.stop().await;
-    kib
-}
-
-fn anonymous() -> Kib {
-    let text = fs::read_to_string("/proc/self/smaps_rollup")?;
-    let mut words = text.split_whitespace().skip_while(|it| *it != "Anonymous:");
-    Ok(words.nth(1).ok_or("no line Anonymous")?.parse()?)
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let config = Config::new().name("emma".parse()?).data_dir("data").dns_port(8600);
+    let config = config.tls_cert("tls/server.pem").tls_key("tls/server.key");
+    dui::runtime()?.block_on(async {
+        let server = Server::start(config).await?;
+        let (me, mut events) = (server.member().await?.id, server.events());
+        let _web = server.services().hold(Definition::new("web", 8080)).await?;
+        while let Some(event) = events.next().await {
+            if matches!(event, Event::Leader(id) if id != me) {
+                let ttl = std::time::Duration::from_secs(10);
+                let lock = server.consistent().lock("job", ttl).await?;
+                lock.put("report", "by a follower").await?;
+            }
+        }
+        Ok(server.shutdown().await?)
+    })
 }

@@ -41,7 +41,7 @@ class Crates(unittest.TestCase):
             package = tomllib.loads(files["Cargo.toml"].decode())["package"]
             if package.get("publish", True):
                 cls.crates.append((path, package, files))
-        assert {"dui-cli", "dui-node"} <= {package["name"] for _, package, _ in cls.crates}
+        assert {"dui", "dui-cli", "dui-node"} <= {package["name"] for _, package, _ in cls.crates}
 
     def test_a_crate_is_small_and_has_a_full_manifest_and_the_licence(self):
         wanted = {"description", "license", "readme", "keywords", "categories", "rust-version"}

@@ -1,6 +1,8 @@
 //! The HTTP API of a dui node: JSON, Server-Sent Events, OpenAPI, health and metrics. The crate
 //! also serves etcd's API, over gRPC and JSON.
 //!
+//! New programs use the crate `dui`. What this crate has released keeps working.
+//!
 //! There are two routers. [`client_router`] serves the routes that control the node,
 //! and refuses unauthorized clients. [`health_router`] answers the probes of
 //! orchestrators, and its responses contain no secrets. Both routers use the node

@@ -16,10 +16,10 @@ use crate::args::{Cli, DoctorArgs};
 use crate::ask;
 use crate::failure::{FAILED, Failure};
 use crate::screen::Screen;
-use crate::settings::{Loaded, Settings, load_for};
+use crate::settings::{Loaded, load_for};
 use crate::table::{Cell, Layout, Table};
 use crate::text::{Paint, Text, wrap};
-use crate::{local, plan, run, token};
+use crate::{local, token};
 
 /// Examines whether this host can connect to other nodes, and prints the diagnosis. The exit code
 /// is 0 if nothing is wrong.
@@ -76,18 +76,13 @@ async fn examined(loaded: Result<Loaded, Vec<String>>) -> Diagnosis {
         Ok(loaded) => loaded,
         Err(problems) => return unusable(problems),
     };
-    let keys = match run::keyring(&loaded) {
-        Ok((keys, _)) => keys,
-        Err(failure) => return unusable(vec![failure.text]),
-    };
-    let settings: &Settings = &loaded.settings;
-    match run::planned(settings, keys) {
+    match loaded
+        .config
+        .read_keys()
+        .and_then(|keys| loaded.config.options(keys))
+    {
         Ok(options) => {
-            let mut tcp = vec![
-                ("client", plan::port(&settings.client_port)),
-                ("health", plan::port(&settings.health_port)),
-            ];
-            tcp.extend(plan::further_ports(settings));
+            let tcp: Vec<_> = loaded.config.tcp_ports().collect();
             dui_api::diagnosis(&dui_node::examine_here(options, &tcp).await)
         }
         Err(problem) => unusable(vec![problem]),

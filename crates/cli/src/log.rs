@@ -6,6 +6,7 @@ use std::fmt::{self, Write as _};
 use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
+use dui::ALWAYS;
 use jiff::Timestamp;
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
@@ -20,10 +21,6 @@ const VALUE_CHARS_MAX: usize = 400;
 /// The initial capacity of the buffer for a line. Most lines are shorter.
 const LINE_BYTES: usize = 512;
 
-/// The `tracing` target for lines that are always written, regardless of the log level. For
-/// example, the program that started the node might wait for the line `ready`.
-pub(crate) const ALWAYS: &str = "dui::always";
-
 /// The name of the node in this process. It is added to JSON lines.
 static NODE: OnceLock<String> = OnceLock::new();
 
@@ -31,6 +28,10 @@ static NODE: OnceLock<String> = OnceLock::new();
 pub(crate) fn name_node(name: &str) {
     // Ignore the error. `set` fails only if the name is already set.
     let _ = NODE.set(name.to_owned());
+}
+
+pub(crate) fn is_node_named() -> bool {
+    NODE.get().is_some()
 }
 
 /// Writes all log events of this process to stderr. Clones are cheap.

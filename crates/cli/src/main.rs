@@ -26,15 +26,11 @@ mod free_files;
 mod glob;
 mod guard;
 mod handler;
-mod keys;
 mod local;
 mod log;
-mod managers_key;
 mod migrate;
 mod pages;
 mod parent;
-mod plan;
-mod rotation;
 mod run;
 mod screen;
 mod self_signed;
@@ -48,9 +44,7 @@ mod table;
 mod tenure;
 mod text;
 mod time;
-mod tls_files;
 mod token;
-mod token_file;
 mod up;
 mod version;
 mod words;
@@ -58,6 +52,7 @@ mod words;
 use std::time::Duration;
 
 use args::{Command, KeysCommand, LeaseCommand, MigrateCommand, TlsCommand, TokenCommand};
+use dui::files::{keys, managers_key};
 use failure::Failure;
 use text::Text;
 
@@ -70,15 +65,7 @@ fn main() {
     if let Err(failure) = free_files::check(&command) {
         end(Err(failure));
     }
-    // Use one thread. A node is idle most of the time, and each additional thread needs memory.
-    // Check for I/O each time the runtime has polled 8 tasks. The default is about 60 tasks, which
-    // would delay probes for too long under load.
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .event_interval(8)
-        .max_io_events_per_tick(256)
-        .enable_all()
-        .build();
-    match runtime {
+    match dui::runtime() {
         // The process exits inside `end`, so the runtime is never dropped. Dropping the
         // runtime would wait for file operations, which may never finish.
         Ok(runtime) => end(runtime.block_on(dispatch(command))),

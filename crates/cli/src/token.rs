@@ -5,25 +5,19 @@
 //! to the node's own token file. That file has only hashes of tokens, so the command finds no token
 //! in it.
 
-use std::fs::File;
 use std::path::Path;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use dui::files::access::{create, unreadable};
-use dui::files::text_file;
+use dui::files::access::create;
+use dui::files::token;
+pub(crate) use dui::files::token::{Secret, read};
 use dui_api::{Role, Token};
 use zeroize::Zeroizing;
 
 use crate::failure::Failure;
 
 const TOKEN_BYTES: usize = 32;
-/// The maximum number of bytes that are read from a token file. The limit exists because the user
-/// might pass the path of a large file by mistake.
-const FILE_BYTES_MAX: u64 = 64 * 1024;
-
-/// The text of a token. When this value is dropped, its memory is overwritten with zeros.
-pub(crate) type Secret = Zeroizing<String>;
 
 /// Returns the token from `DUI_TOKEN` or `DUI_TOKEN_FILE`. Returns `None` if these variables
 /// provide no token.
@@ -36,43 +30,14 @@ pub(crate) fn of_environment() -> Result<Option<Secret>, Failure> {
         return Ok(Some(Secret::new(token.to_string_lossy().into_owned())));
     }
     match variable("DUI_TOKEN_FILE") {
-        Some(path) => read(Path::new(&path)),
+        Some(path) => read(Path::new(&path)).map_err(Failure::usage),
         None => Ok(None),
     }
 }
 
-/// Reads a token from a file.
-///
-/// # Errors
-/// If the file cannot be read, or has no token.
+/// Reads a token from a file, which must have one.
 pub(crate) fn of_file(path: &Path) -> Result<Secret, Failure> {
-    read(path)?.ok_or_else(|| {
-        Failure::usage(format!(
-            "{} has no token: the file must contain the token from \"dui token generate\", not the \
-             line role:name:hash, which is for nodes",
-            path.display()
-        ))
-    })
-}
-
-/// Reads a token from a file. Returns `None` if the file has no token, for example if it has only
-/// the `role:name:hash` lines that nodes read.
-pub(crate) fn read(path: &Path) -> Result<Option<Secret>, Failure> {
-    let failed = |error| {
-        let (place, why) = (path.display(), unreadable(path, &error));
-        Failure::usage(format!("cannot read the token file {place}: {why}"))
-    };
-    let file = File::open(path).map_err(failed)?;
-    let text = text_file::read(file, FILE_BYTES_MAX).map_err(failed)?;
-    Ok(token(&text).map(|token| Secret::new(token.to_owned())))
-}
-
-/// Returns the first line that is a token. Other lines are skipped, because the file may contain
-/// the whole output of `dui token generate`.
-fn token(text: &str) -> Option<&str> {
-    text.lines()
-        .map(|line| line.split('#').next().unwrap_or_default().trim())
-        .find(|line| !line.is_empty() && !line.contains(':'))
+    token::of_file(path).map_err(Failure::usage)
 }
 
 /// Creates a token. Returns two lines: a `role:name:hash` line for the token files of nodes, and
@@ -128,7 +93,7 @@ pub(crate) mod tests {
         assert_eq!(secret.len(), 43, "256 bits");
         let known = Token::new(Role::Write, "deploy", secret).unwrap();
         assert_eq!(known.to_string(), line);
-        assert_eq!(token(&both), Some(secret));
+        assert_eq!(token::token(&both), Some(secret));
         assert!(Tokens::parse(line).is_ok());
         assert!(Tokens::parse(&both).is_err(), "a node keeps no token");
     }

@@ -1,5 +1,7 @@
 //! A dui node for use in other programs: the I/O around [`dui_core::Peer`].
 //!
+//! New programs use the crate `dui`. What this crate has released keeps working.
+//!
 //! The core makes all decisions. This crate adds the sockets, the discovery providers, the timers
 //! and the data directory. In each node, one task owns all these resources. A [`Handle`] sends
 //! requests to this task. Nothing is global, so a process can run any number of nodes. This crate
@@ -74,6 +76,8 @@ pub use limits::pace::Pace;
 pub use limits::shares::{Consumer, Full, Shares};
 pub use location::Location;
 pub use managers::{GroupInfo, LeaderState, LeaderStatus, NotDone, Recovered, Views};
+#[doc(hidden)]
+pub use node::Launch;
 pub use node::Node;
 pub use options::{Host, Options, PeerPlace, PlaceError, Port, Provider};
 pub use own::managers_keys::MemberManagersKeys;

@@ -103,34 +103,34 @@ impl Node {
         options: Options,
         keys: ManagersKeys,
     ) -> Result<Node, StartError> {
+        Ok(Self::prepare(location, options, keys).await?.go())
+    }
+
+    /// Does all of a start that can fail.
+    #[doc(hidden)]
+    pub async fn prepare(
+        location: Location,
+        options: Options,
+        keys: ManagersKeys,
+    ) -> Result<Launch, StartError> {
         keys.fit(options.role, &options.keys)?;
         managers_keys::warn_if_mute(options.role, &keys);
         check_tags(&options.tags).map_err(StartError::Tags)?;
         if options.clock_ahead_max < CLOCK_AHEAD_MAX_MIN {
             return Err(StartError::ClockAheadMax(options.clock_ahead_max));
         }
-        let (tags, keyed) = (options.tags.clone(), options.keys.primary().is_some());
-        let needs = Needs::of(&options);
-        let node = Self::launch(location, options, keys, true).await?;
-        if let Some(needs) = needs {
-            tokio::spawn(needs.check());
-        }
-        tokio::spawn(own_tags::keep(node.handle(), tags));
-        if node.member.role == Role::Manager {
-            tokio::spawn(seek_heirs(node.handle(), node.member.id));
-        }
-        tokio::spawn(managers_keys::tell(node.handle()));
-        if keyed {
-            tokio::spawn(own_keys::keep(node.handle()));
-        }
-        Ok(node)
+        Self::launch(location, options, keys, true).await
     }
 
     /// Starts a node that only examines the network, and joins no cluster. See
     /// [`Peer::examiner`].
     pub(crate) async fn examiner(options: Options) -> Result<Node, StartError> {
         let location = options.locate().await?;
-        Self::launch(location, options, ManagersKeys::default(), false).await
+        Ok(
+            Self::launch(location, options, ManagersKeys::default(), false)
+                .await?
+                .go(),
+        )
     }
 
     async fn launch(
@@ -138,7 +138,7 @@ impl Node {
         options: Options,
         keys: ManagersKeys,
         takes_part: bool,
-    ) -> Result<Node, StartError> {
+    ) -> Result<Launch, StartError> {
         if tokio::runtime::Handle::try_current().is_err() {
             return Err(StartError::NoRuntime);
         }
@@ -193,7 +193,7 @@ impl Node {
         let shared_syncs = data_dir.as_ref().map(|dir| dir.entries.syncs());
         let progress = data_dir.as_ref().map(|dir| dir.entries.progress());
         let (had_log, expects) = (written.group.is_some(), options.expect.is_some());
-        let kit = Kit::of(&options);
+        let (kit, needs) = (Kit::of(&options), Needs::of(&options));
         let setup = Setup {
             me: id,
             cluster: options.cluster.clone(),
@@ -284,7 +284,6 @@ impl Node {
             options.compaction,
         );
         let (managers, messages) = ManagersState::new(Replica::new(id, policy));
-        let driver = driver.spawn();
         let mut runner = None;
         let rpc = takes_part.then(|| {
             let cluster = setup.cluster.clone();
@@ -295,7 +294,7 @@ impl Node {
             let (core, history) = (core.clone(), history.clone());
             let managers = (managers.clone(), messages);
             let task = Runner::new(setup, (store, written), core, rpc, managers, history);
-            runner = Some(Box::new(task).spawn());
+            runner = Some(Box::new(task));
         }
         let handle = Handle {
             service: service::State::new(&managers, rpc.clone()),
@@ -315,28 +314,16 @@ impl Node {
             small_files,
             leave_timeout: options.leave_timeout,
         };
-        if takes_part {
-            let rest = QueryService {
-                desk: handle.desk.clone(),
-                rest: RaftService {
-                    managers: handle.managers.clone(),
-                    prover,
-                },
-            };
-            let node = handle.clone();
-            rpc_server.open(Arc::new(HealthService { node, rest }));
-            tokio::spawn(service::serve(handle.service(), rpc_server.links()));
-            tokio::spawn(health::watch(handle.clone()));
-            tokio::spawn(crate::managers::follow_leader(handle.clone()));
-        }
-        Ok(Node {
+        Ok(Launch {
             member,
             handle,
             bound,
             stop,
             driver,
-            managers: runner,
-            outcome: None,
+            runner,
+            rpc_server,
+            prover,
+            needs,
         })
     }
 
@@ -395,6 +382,80 @@ impl Node {
         }
         if let Some(managers) = managers {
             let _ = managers.await;
+        }
+    }
+}
+
+/// A node that has its sockets and its data, but neither sends nor reads yet. Whatever is set
+/// through its handle now holds for the first request.
+#[doc(hidden)]
+pub struct Launch {
+    member: Member,
+    handle: Handle,
+    bound: watch::Receiver<SocketAddr>,
+    stop: oneshot::Sender<()>,
+    driver: Box<Driver>,
+    /// `None` if the node only examines the network.
+    runner: Option<Box<Runner>>,
+    rpc_server: Arc<RpcServer>,
+    prover: Prover,
+    needs: Option<Needs>,
+}
+
+impl Launch {
+    pub fn member(&self) -> &Member {
+        &self.member
+    }
+
+    /// Its async methods wait for [`Self::go`].
+    pub fn handle(&self) -> Handle {
+        self.handle.clone()
+    }
+
+    pub fn peer_address(&self) -> SocketAddr {
+        without_zone(*self.bound.borrow())
+    }
+
+    /// Starts the tasks of the node.
+    pub fn go(self) -> Node {
+        let node = || self.handle.clone();
+        if self.runner.is_some() {
+            let rest = QueryService {
+                desk: self.handle.desk.clone(),
+                rest: RaftService {
+                    managers: self.handle.managers.clone(),
+                    prover: self.prover,
+                },
+            };
+            self.rpc_server
+                .open(Arc::new(HealthService { node: node(), rest }));
+        }
+        let (driver, managers) = (self.driver.spawn(), self.runner.map(Runner::spawn));
+        if managers.is_some() {
+            let options = &self.handle.kit.options;
+            tokio::spawn(service::serve(node().service(), self.rpc_server.links()));
+            tokio::spawn(health::watch(node()));
+            tokio::spawn(crate::managers::follow_leader(node()));
+            if let Some(needs) = self.needs {
+                tokio::spawn(needs.check());
+            }
+            tokio::spawn(own_tags::keep(node(), options.tags.clone()));
+            if options.role == Role::Manager {
+                tokio::spawn(seek_heirs(node(), self.member.id));
+            }
+            tokio::spawn(managers_keys::tell(node()));
+            if options.keys.primary().is_some() {
+                tokio::spawn(own_keys::keep(node()));
+            }
+        }
+        Node {
+            member: self.member,
+            handle: self.handle,
+            bound: self.bound,
+            stop: self.stop,
+            driver,
+            managers,
+            outcome: None,
         }
     }
 }

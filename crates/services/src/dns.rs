@@ -7,7 +7,8 @@ use std::hash::BuildHasher;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::num::{NonZeroU16, NonZeroU32};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use dui_catalog::dns::{Endpoint, Finding, QUERY_BYTES_MAX, Request, Subject, Transport, Zones};
@@ -44,8 +45,26 @@ pub struct Dns {
     tcp: std::net::TcpListener,
     address: SocketAddr,
     rate: NonZeroU32,
-    token: Option<String>,
+    token: DnsToken,
     records_max: Option<NonZeroU16>,
+}
+
+/// The token of a DNS server, which can change while it runs.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct DnsToken(Arc<Mutex<Option<String>>>);
+
+impl DnsToken {
+    pub fn replace(&self, token: Option<String>) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = token;
+    }
+
+    fn given_to(&self, service: Service) -> Service {
+        match &*self.0.lock().unwrap_or_else(PoisonError::into_inner) {
+            Some(token) => service.with_token(token),
+            None => service,
+        }
+    }
 }
 
 impl Dns {
@@ -68,7 +87,7 @@ impl Dns {
             tcp,
             address,
             rate: NonZeroU32::new(5_000).expect("it is not 0"),
-            token: None,
+            token: DnsToken::default(),
             records_max: None,
         })
     }
@@ -96,7 +115,13 @@ impl Dns {
     /// Asks for the leaders of elections with this token, and not with the rights of the node.
     #[must_use]
     pub fn with_token(self, token: Option<String>) -> Self {
-        Self { token, ..self }
+        self.token.replace(token);
+        self
+    }
+
+    #[doc(hidden)]
+    pub fn token(&self) -> DnsToken {
+        self.token.clone()
     }
 
     /// Answers queries on a new thread, until the node leaves or stops.
@@ -104,6 +129,12 @@ impl Dns {
     /// # Errors
     /// Those of the system.
     pub fn serve(self, services: Services) -> io::Result<()> {
+        self.spawn(services).map(drop)
+    }
+
+    /// Like [`Self::serve`]. The ports are free when the thread has ended.
+    #[doc(hidden)]
+    pub fn spawn(self, services: Services) -> io::Result<JoinHandle<()>> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()?;
@@ -111,10 +142,7 @@ impl Dns {
             let _entered = runtime.enter();
             (Udp::of(self.udp)?, TcpListener::from_std(self.tcp)?)
         };
-        let mut elections = services.state.node.service().with_timeout(ELECTION_TIMEOUT);
-        if let Some(token) = &self.token {
-            elections = elections.with_token(token);
-        }
+        let elections = services.state.node.service().with_timeout(ELECTION_TIMEOUT);
         let mut zones = Zones::default();
         (zones.datacenter, zones.records_max) = (services.datacenter(), self.records_max);
         let server = Arc::new(Server {
@@ -122,6 +150,7 @@ impl Dns {
             address: Some(self.address.ip()).filter(|ip| !ip.is_unspecified()),
             services,
             elections,
+            token: self.token,
             open_elections: Arc::new(Semaphore::new(ELECTIONS_MAX)),
             udp,
             random: RandomState::new(),
@@ -134,7 +163,6 @@ impl Dns {
         std::thread::Builder::new()
             .name("dui-dns".into())
             .spawn(serve)
-            .map(drop)
     }
 }
 
@@ -144,6 +172,7 @@ struct Server {
     address: Option<IpAddr>,
     services: Services,
     elections: Service,
+    token: DnsToken,
     open_elections: Arc<Semaphore>,
     udp: Udp,
     random: RandomState,
@@ -247,7 +276,12 @@ impl Server {
         let Ok(_place) = self.open_elections.try_acquire() else {
             return Finding::Failed;
         };
-        match timeout(ELECTION_TIMEOUT, self.elections.elected(name)).await {
+        match timeout(
+            ELECTION_TIMEOUT,
+            self.token.given_to(self.elections.clone()).elected(name),
+        )
+        .await
+        {
             Ok(Ok(announced)) => {
                 let endpoint = announced
                     .leader()

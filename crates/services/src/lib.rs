@@ -1,5 +1,7 @@
 //! Services on a running node: the I/O around [`dui_catalog`].
 //!
+//! New programs use the crate `dui`. What this crate has released keeps working.
+//!
 //! This crate follows the node's events, runs the checks, writes the shared entries, keeps the
 //! registrations in the data directory, and serves DNS.
 //!
@@ -35,6 +37,8 @@ mod tls;
 mod udp;
 
 pub use dns::Dns;
+#[doc(hidden)]
+pub use dns::DnsToken;
 pub use dui_catalog as catalog;
 pub use options::{Options, Outcome, RunCommand};
 pub use services::{Held, Services};

@@ -7,7 +7,6 @@ mod callers;
 mod certificates;
 mod consistent;
 mod etcd;
-mod examples;
 mod http2;
 mod keys;
 mod large;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dui::http::owner;
+use dui::owner;
 use dui_client::{Client, Code, Error, LeaveOutcome, Probe};
 
 use super::client::{client, client_of_one};

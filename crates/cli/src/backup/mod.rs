@@ -1,11 +1,9 @@
-//! Backup: `dui backup` and `dui restore`, and the backups that a node makes by itself.
+//! Backup: `dui backup` and `dui restore`.
 
 mod input;
+mod progress;
 mod restore;
 mod save;
-mod schedule;
-mod title;
 
 pub(crate) use restore::restore;
 pub(crate) use save::backup;
-pub(crate) use schedule::Schedule;

@@ -6,6 +6,7 @@ use std::io::{self, Cursor, Read, Write};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use dui::backup::Title;
 use dui_client::{Client, RecoveredCluster};
 use dui_etcd::SnapshotContent;
 use dui_node::consensus::backup::Backup;
@@ -15,7 +16,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::input::{self, Input};
-use super::title::Title;
+use super::progress::show;
 use crate::args::RestoreArgs;
 use crate::ask::client_of_one;
 use crate::bar::Bar;
@@ -153,7 +154,7 @@ impl Read for Watched {
         let bytes = self.0.read(buffer)?;
         let (title, bar) = &mut *self.1.lock().unwrap_or_else(PoisonError::into_inner);
         title.read(&buffer[..bytes]);
-        title.show(bar, "sending");
+        show(title, bar, "sending");
         Ok(bytes)
     }
 }

@@ -3,13 +3,14 @@
 use std::io::{self, Read};
 use std::path::Path;
 
+use dui::backup::Title;
 use dui::files::save::Draft;
 use dui_client::{Client, rfc3339};
 use dui_node::consensus::backup::Loading;
 use dui_node::kv::Store;
 
 use super::input::{self, Input};
-use super::title::Title;
+use super::progress::show;
 use crate::args::BackupArgs;
 use crate::ask::client;
 use crate::bar::Bar;
@@ -56,7 +57,7 @@ async fn download(
         while let Some(piece) = pieces.next().await? {
             write(&piece)?;
             title.read(&piece);
-            title.show(&mut bar, "saving");
+            show(&title, &mut bar, "saving");
         }
         Ok(())
     };
@@ -113,7 +114,7 @@ fn verify(path: &Path) -> Result<Text, Failure> {
             Ok(bytes) => {
                 loading.read(&buffer[..bytes]);
                 title.read(&buffer[..bytes]);
-                title.show(&mut bar, "reading");
+                show(&title, &mut bar, "reading");
             }
             Err(error) => break Err(format!("cannot read {name}: {error}")),
         }

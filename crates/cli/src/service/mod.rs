@@ -1,7 +1,7 @@
 //! Service: `dui service` changes the instances of one node, and `dui services` lists all.
 
+mod check;
 mod list;
-mod node;
 mod run;
 
 use std::time::Duration;
@@ -13,8 +13,8 @@ use crate::ask::client_of_one;
 use crate::failure::Failure;
 use crate::screen::Screen;
 use crate::text::Text;
+pub(crate) use check::run_command;
 pub(crate) use list::services;
-pub(crate) use node::{open_dns, start};
 
 /// Returns the exit code.
 pub(crate) async fn service(command: ServiceCommand) -> Result<u8, Failure> {

@@ -1,8 +1,9 @@
 //! Etcd: the values of the settings that operators of etcd know.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use dui_node::kv::Limits;
+use dui::allowed;
 
 use super::value::{Shape, Value, bytes_in, unlike};
 use crate::time::parse_duration;
@@ -16,21 +17,8 @@ impl Value for ClientUrl {
 
     fn parse(text: &str) -> Result<Self, String> {
         let url = text.strip_suffix('/').unwrap_or(text);
-        let rest = url.strip_prefix("https://").or(url.strip_prefix("http://"));
-        let is_host = |host: &str| match host.strip_prefix('[').and_then(|it| it.strip_suffix(']'))
-        {
-            Some(ip) => ip.parse::<std::net::Ipv6Addr>().is_ok(),
-            None => {
-                let is_allowed = |it: u8| it.is_ascii_alphanumeric() || b"-._".contains(&it);
-                (1..=253).contains(&host.len()) && host.bytes().all(is_allowed)
-            }
-        };
-        match rest.and_then(|rest| rest.rsplit_once(':')) {
-            Some((host, port)) if is_host(host) && matches!(port.parse(), Ok(1_u16..)) => {
-                Ok(Self(url.into()))
-            }
-            _ => Err(unlike(Self::EXPECTED, text)),
-        }
+        let url = allowed::is_client_url(url).then(|| Self(url.into()));
+        url.ok_or_else(|| unlike(Self::EXPECTED, text))
     }
 }
 
@@ -62,10 +50,9 @@ impl Value for RequestBytes {
     const EXPECTED: &'static str = "a size from 1KiB to 10MiB, or a number of bytes";
 
     fn parse(text: &str) -> Result<Self, String> {
-        let allowed = 1 << 10..=Limits::HIGHEST.request_bytes() as u64;
-        let bytes = bytes_in(text).filter(|bytes| allowed.contains(bytes));
-        let bytes = bytes.ok_or_else(|| unlike(Self::EXPECTED, text))?;
-        Ok(Self(bytes as usize))
+        let bytes = bytes_in(text).and_then(|it| it.try_into().ok());
+        let bytes = bytes.filter(|it| allowed::request_bytes().contains(it));
+        bytes.map(Self).ok_or_else(|| unlike(Self::EXPECTED, text))
     }
 }
 
@@ -78,29 +65,44 @@ impl Value for TxnOps {
     const EXPECTED: &'static str = "a whole number from 16 to 10000";
 
     fn parse(text: &str) -> Result<Self, String> {
-        // Locks and elections make small transactions of their own.
-        let allowed = 16..=Limits::HIGHEST.operations();
-        let number = text.parse().ok().filter(|it| allowed.contains(it));
+        let number = text
+            .parse()
+            .ok()
+            .filter(|it| allowed::txn_ops().contains(it));
         number.map(Self).ok_or_else(|| unlike(Self::EXPECTED, text))
     }
 }
 
-/// A time between two events, from `MIN_MS` milliseconds to `MAX_DAYS` days.
+/// The value of `--watch-progress-interval`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Interval<const MIN_MS: u64, const MAX_DAYS: u64>(pub(crate) Duration);
+pub(crate) struct ProgressInterval(pub(crate) Duration);
 
-impl<const MIN_MS: u64, const MAX_DAYS: u64> Value for Interval<MIN_MS, MAX_DAYS> {
-    const EXPECTED: &'static str = "a duration such as 5s or 1h";
+impl Value for ProgressInterval {
+    const EXPECTED: &'static str = INTERVAL;
 
     fn parse(text: &str) -> Result<Self, String> {
-        let (min, max) = (
-            Duration::from_millis(MIN_MS),
-            Duration::from_hours(24 * MAX_DAYS),
-        );
-        let every = parse_duration(text).filter(|every| (min..=max).contains(every));
-        let expected = || format!("{}, from {min:?} to {MAX_DAYS}d", Self::EXPECTED);
-        every.map(Self).ok_or_else(|| unlike(&expected(), text))
+        interval(text, allowed::PROGRESS_INTERVAL).map(Self)
     }
+}
+
+/// The value of `--backup-interval`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct BackupInterval(pub(crate) Duration);
+
+impl Value for BackupInterval {
+    const EXPECTED: &'static str = INTERVAL;
+
+    fn parse(text: &str) -> Result<Self, String> {
+        interval(text, allowed::BACKUP_INTERVAL).map(Self)
+    }
+}
+
+const INTERVAL: &str = "a duration such as 5s or 1h";
+
+fn interval(text: &str, allowed: RangeInclusive<Duration>) -> Result<Duration, String> {
+    let (min, days) = (allowed.start(), allowed.end().as_secs() / 86_400);
+    let every = parse_duration(text).filter(|every| allowed.contains(every));
+    every.ok_or_else(|| unlike(&format!("{INTERVAL}, from {min:?} to {days}d"), text))
 }
 
 #[cfg(test)]

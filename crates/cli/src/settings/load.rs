@@ -13,6 +13,8 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use clap::builder::{PossibleValuesParser, ValueParser};
+use dui::Config;
+use dui::files::keys;
 use dui_services::catalog::Definition;
 use zeroize::Zeroizing;
 
@@ -119,6 +121,8 @@ fn argument(setting: &'static Setting) -> clap::Arg {
 /// All settings, with their sources.
 pub(crate) struct Loaded {
     pub(crate) settings: Settings,
+    /// All of it that the node needs.
+    pub(crate) config: Config,
     pub(super) raw: Raw,
     /// The cluster keys from `DUI_KEY`. `None` if the flag `--key-file` is set.
     pub(crate) key: Option<Zeroizing<String>>,
@@ -145,6 +149,10 @@ pub(crate) fn load_for(
     let variable =
         |name: &str| std::env::var_os(name).map(|text| text.to_string_lossy().into_owned());
     let mut loaded = load(flags, &variable, config)?;
+    let secrets = [&loaded.settings.key_file, &loaded.settings.tls_key];
+    if loaded.key.is_some() || secrets.iter().any(|it| it.value.is_some()) {
+        keys::guard();
+    }
     loaded.unknown = unknown::variables(cli, std::env::vars_os());
     Ok(loaded)
 }
@@ -195,7 +203,6 @@ pub(crate) fn load(
     }
     let raw = Raw(winners);
     let settings = Settings::parse(&raw)?;
-    check_together(&settings)?;
     if let Some(dir) = &settings.consul_dir.value {
         super::consul_dir::read(dir, &mut instances)
             .map_err(|why| vec![format!("consul-dir: {why}")])?;
@@ -209,7 +216,13 @@ pub(crate) fn load(
         }
         (_, key) => key.map(Zeroizing::new),
     };
+    let mut config = settings.config().instances(instances.clone());
+    if let Some(key) = &key {
+        config = config.key(key);
+    }
+    config.check()?;
     Ok(Loaded {
+        config,
         settings,
         raw,
         key,
@@ -217,51 +230,6 @@ pub(crate) fn load(
         unknown: Vec::new(),
         tildes,
     })
-}
-
-/// Checks the combination of settings. Returns an error if two settings conflict. Also returns an
-/// error if one setting requires a second setting, and the second setting is missing.
-fn check_together(settings: &Settings) -> Result<(), Vec<String>> {
-    let mut problems = Vec::new();
-    let has_tokens = settings.token_file.value.is_some();
-    if has_tokens && settings.api_insecure.value {
-        problems.push(
-            "--api-insecure opens the API without tokens, but --token-file requires tokens: pass \
-             only one of the two"
-                .into(),
-        );
-    }
-    if let Some(url) = &settings.advertise_client_url.value
-        && url.0.starts_with("http://")
-        && settings.tls_cert.value.is_some()
-    {
-        problems.push(
-            "--advertise-client-url begins with http://, but the port uses TLS: write https://"
-                .into(),
-        );
-    }
-    if !has_tokens && settings.metrics_token.value {
-        problems.push("--metrics-token needs a token file: pass --token-file, too".into());
-    }
-    let (certificate, key) = (&settings.tls_cert.value, &settings.tls_key.value);
-    if certificate.is_some() != key.is_some() {
-        problems.push("--tls-cert and --tls-key belong together: pass both or neither".into());
-    }
-    if settings.client_crl.value.is_some() && settings.client_ca.value.is_none() {
-        problems.push("--client-crl needs the authorities: pass --client-ca, too".into());
-    }
-    if settings.client_ca.value.is_some() && !(has_tokens && certificate.is_some()) {
-        problems.push(
-            "--client-ca needs TLS, and a token file that says what each client may do: pass \
-             --tls-cert, --tls-key and --token-file, too"
-                .into(),
-        );
-    }
-    if problems.is_empty() {
-        Ok(())
-    } else {
-        Err(problems)
-    }
 }
 
 #[cfg(test)]
@@ -364,10 +332,52 @@ mod tests {
 
     #[test]
     fn a_key_in_the_environment_yields_to_the_flag_and_not_to_the_file() {
-        let key = [("DUI_KEY", "secret")];
+        let key = keys::generate(None).unwrap().unwrap();
+        let key = [("DUI_KEY", key.as_str())];
         assert!(with(&[("key-file", "k")], &key, "").unwrap().key.is_none());
         assert!(with(&[], &key, "key-file = 'k'").unwrap().key.is_some());
         let both = [("DUI_KEY", "secret"), ("DUI_KEY_FILE", "k")];
         assert!(with(&[], &both, "").is_err());
+    }
+
+    fn config(flags: &[(&'static str, &str)]) -> Config {
+        with(flags, &[], "").unwrap().config
+    }
+
+    fn options(flags: &[(&'static str, &str)]) -> dui_node::Options {
+        config(flags).options(Default::default()).unwrap()
+    }
+
+    #[test]
+    fn the_defaults_are_those_of_an_embedded_node() {
+        let defaults: Vec<_> = TABLE.iter().map(|it| (it.name, it.default)).collect();
+        let shown = format!("{:?}", config(&defaults)).replace("asked: true", "asked: false");
+        assert_eq!(shown, format!("{:?}", Config::new()));
+    }
+
+    #[test]
+    fn join_adds_to_discovery_and_stands_alone_beside_none() {
+        let (join, none) = (("join", "10.0.0.1"), ("discovery", "none"));
+        assert_eq!(options(&[("join", "10.0.0.1,10.0.0.2")]).discovery.len(), 3);
+        let address = "10.0.0.1:7781".parse().unwrap();
+        assert_eq!(
+            options(&[join, none]).discovery,
+            [dui::Provider::Static(vec![address])]
+        );
+        assert_eq!(options(&[none]).discovery, []);
+    }
+
+    #[test]
+    fn a_port_that_somebody_chose_is_remembered_as_such() {
+        let planned = options(&[("peer-port", "7781")]);
+        assert!(planned.peer_port.asked && !planned.discovery_port.asked);
+    }
+
+    #[test]
+    fn the_port_for_clients_of_etcd_is_closed_unless_somebody_chose_it() {
+        let port = |flags: &[_]| config(flags).tcp_ports().find(|(what, _)| *what == "etcd");
+        assert_eq!(port(&[]), None);
+        let (_, chosen) = port(&[("etcd-port", "2379")]).unwrap();
+        assert!(chosen.number == 2379 && chosen.asked);
     }
 }

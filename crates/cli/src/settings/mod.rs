@@ -6,9 +6,11 @@
 //! all use this table, so they always agree. [`mod@load`] decides which source of a setting is
 //! used: the flag, the variable, the file, or the default.
 
+mod argument;
 mod consul_dir;
 mod etcd;
 mod file;
+mod follow;
 mod hint;
 mod home;
 mod load;
@@ -19,14 +21,11 @@ mod table;
 mod unknown;
 mod value;
 
-pub(crate) use etcd::MinVersion;
+pub(crate) use follow::follow;
 pub(crate) use hint::as_variables;
 #[cfg(test)]
 pub(crate) use load::load;
 pub(crate) use load::{Flags, Loaded, load_for};
 pub(crate) use print::{print, print_location};
-pub(crate) use source::Sourced;
 pub(crate) use table::Settings;
-pub(crate) use value::{
-    AdvertiseAddress, AlarmClears, BindAddress, Compaction, LogFormat, PortNumber,
-};
+pub(crate) use value::LogFormat;

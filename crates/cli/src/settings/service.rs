@@ -79,17 +79,7 @@ impl Value for Datacenter {
     const EXPECTED: &'static str = "a DNS label such as eu-west";
 
     fn parse(text: &str) -> Result<Self, String> {
-        let name = text.to_ascii_lowercase();
-        let fits = |it: char| it.is_ascii_alphanumeric() || matches!(it, '-' | '_');
-        if !(1..=63).contains(&name.len()) || !name.chars().all(fits) || name.starts_with('_') {
-            return Err(format!("expected {}, got '{text}'", Self::EXPECTED));
-        }
-        match name.as_str() {
-            "service" | "node" | "addr" | "leader" | "ns" => Err(format!(
-                "'{text}' has another meaning in DNS: choose another name"
-            )),
-            _ => Ok(Self(name)),
-        }
+        dui::allowed::datacenter(text).map(Self)
     }
 }
 

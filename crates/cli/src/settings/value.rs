@@ -8,6 +8,7 @@ use std::num::{NonZeroU16, NonZeroU32};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use dui::allowed;
 use dui_node::core::{ClusterName, NodeName, Role};
 use dui_node::kv::Level;
 use dui_node::{PeerPlace, Place, PlaceError, Provider, Tags, check_tags};
@@ -89,7 +90,7 @@ impl Value for Duration {
 
     fn parse(text: &str) -> Result<Self, String> {
         parse_duration(text)
-            .filter(|duration| *duration <= Duration::from_secs(24 * 3_600))
+            .filter(|duration| allowed::WAIT.contains(duration))
             .ok_or_else(|| unlike(Self::EXPECTED, text))
     }
 }
@@ -104,7 +105,7 @@ impl Value for Ahead {
 
     fn parse(text: &str) -> Result<Self, String> {
         parse_duration(text)
-            .filter(|ahead| (Duration::from_secs(1)..=Duration::from_secs(86_400)).contains(ahead))
+            .filter(|ahead| allowed::CLOCK_AHEAD.contains(ahead))
             .map(Self)
             .ok_or_else(|| unlike(Self::EXPECTED, text))
     }
@@ -118,9 +119,8 @@ impl Value for Life {
     const EXPECTED: &'static str = "a duration such as 12h or 30d, from 1m to 3650d";
 
     fn parse(text: &str) -> Result<Self, String> {
-        const DAY: Duration = Duration::from_secs(86_400);
         parse_duration(text)
-            .filter(|life| (Duration::from_secs(60)..=3_650 * DAY).contains(life))
+            .filter(|life| allowed::TOMBSTONE_LIFE.contains(life))
             .map(Self)
             .ok_or_else(|| unlike(Self::EXPECTED, text))
     }
@@ -136,7 +136,7 @@ impl Value for Size {
 
     fn parse(text: &str) -> Result<Self, String> {
         bytes_in(text)
-            .filter(|bytes| (1 << 20..=1 << 50).contains(bytes))
+            .filter(|bytes| allowed::MEMORY_BYTES.contains(bytes))
             .map(Self)
             .ok_or_else(|| unlike(Self::EXPECTED, text))
     }
@@ -164,7 +164,7 @@ impl Value for Quota {
         match bytes_in(text) {
             // As in etcd, 0 selects the default limit of 2 GiB.
             Some(0) => Ok(Self(2 << 30)),
-            Some(bytes) if bytes <= 1 << 50 => Ok(Self(bytes)),
+            Some(bytes) if allowed::QUOTA_BYTES.contains(&bytes) => Ok(Self(bytes)),
             _ => Err(unlike(Self::EXPECTED, text)),
         }
     }
@@ -182,7 +182,10 @@ impl Value for Expected {
         if text.is_empty() {
             return Ok(Self(None));
         }
-        let number = text.parse().ok().filter(|number| (1..=15).contains(number));
+        let number = text
+            .parse()
+            .ok()
+            .filter(|number| allowed::MANAGERS.contains(number));
         let number = number.ok_or_else(|| unlike(Self::EXPECTED, text))?;
         Ok(Self(Some(number)))
     }
@@ -196,7 +199,7 @@ impl Value for NonZeroU32 {
     fn parse(text: &str) -> Result<Self, String> {
         let number = text.parse().ok();
         number
-            .filter(|number: &Self| number.get() <= 1_000_000)
+            .filter(|number: &Self| allowed::COUNT.contains(&number.get()))
             .ok_or_else(|| unlike(Self::EXPECTED, text))
     }
 }
@@ -212,7 +215,7 @@ impl Value for Voters {
     fn parse(text: &str) -> Result<Self, String> {
         let number: Option<usize> = text.parse().ok();
         number
-            .filter(|number| (1..=15).contains(number) && number % 2 == 1)
+            .filter(|number| allowed::is_voters_max(*number))
             .map(Self)
             .ok_or_else(|| unlike(Self::EXPECTED, text))
     }

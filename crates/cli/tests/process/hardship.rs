@@ -146,6 +146,23 @@ fn a_hang_up_without_a_terminal_reloads_the_log_level() {
     ann.says("reload_failed", |line| {
         line["reason"].to_string().contains("dui.toml:1")
     });
+    let status = || crate::cluster::stdout(&ann.ask(&["status", "--json"]));
+    for (text, cause) in [
+        ("log-level = 'warn'", "a change waits for SIGHUP"),
+        (
+            "log-level = 'debug'\ndrain = '1s'",
+            "a change of drain waits for a restart",
+        ),
+        ("drain = 'hunter2'", "the settings have a mistake"),
+    ] {
+        std::fs::write(&config, text).unwrap();
+        eventually(cause, || status().find(cause));
+    }
+    assert!(!status().contains("hunter2"));
+    std::fs::write(&config, "log-level = 'debug' # as it is in use").unwrap();
+    eventually("the condition ends", || {
+        (!status().contains("file_not_in_use")).then_some(())
+    });
     ann.signal(Signal::SIGTERM);
     assert_eq!(ann.exit_code(), Some(0));
 }

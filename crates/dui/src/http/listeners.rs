@@ -19,13 +19,13 @@ const RETRY_FIRST: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(5);
 
 /// The listeners of one port.
-pub struct Listeners {
-    pub what: &'static str,
-    pub address: SocketAddr,
-    pub first: TcpListener,
+pub(super) struct Listeners {
+    pub(super) what: &'static str,
+    pub(super) address: SocketAddr,
+    pub(super) first: TcpListener,
     /// A second listener, on the loopback address. `None` if the first listener is
     /// bound to loopback or to all addresses.
-    pub home: Option<TcpListener>,
+    pub(super) home: Option<TcpListener>,
 }
 
 impl Listeners {
@@ -33,7 +33,7 @@ impl Listeners {
     ///
     /// # Errors
     /// Why the port cannot be opened, and what to do.
-    pub fn open(what: &'static str, bind: HostIp, port: Port) -> Result<Self, String> {
+    pub(super) fn open(what: &'static str, bind: HostIp, port: Port) -> Result<Self, String> {
         let first = listen(bind, port)?;
         let address: SocketAddr = first.local_addr().map_err(|error| error.to_string())?;
         let apart = !bind.ip().is_loopback() && !bind.ip().is_unspecified();
@@ -49,7 +49,7 @@ impl Listeners {
 }
 
 /// Reopens one port at the new address when the node's address changes.
-pub struct Mover {
+pub(super) struct Mover {
     what: &'static str,
     at: SocketAddr,
     moves: mpsc::Sender<TcpListener>,
@@ -58,7 +58,7 @@ pub struct Mover {
 impl Mover {
     /// Creates a `Mover`, which opens this port again when the node's address changes. Also returns
     /// a channel that receives each new listener.
-    pub fn of(listeners: &Listeners) -> (Self, mpsc::Receiver<TcpListener>) {
+    pub(super) fn of(listeners: &Listeners) -> (Self, mpsc::Receiver<TcpListener>) {
         let (moves, moved) = mpsc::channel(1);
         let mover = Self {
             what: listeners.what,
@@ -96,7 +96,7 @@ impl Mover {
 }
 
 /// Each time the node's address changes, reopens all ports at the new address.
-pub async fn follow(
+pub(super) async fn follow(
     mut bound: watch::Receiver<SocketAddr>,
     mut client: Mover,
     mut health: Mover,

@@ -15,6 +15,7 @@ use nix::unistd::geteuid;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::unix::UCred;
 use tokio::net::{UnixListener, UnixStream};
+use tokio::task::JoinSet;
 use tokio::time::{Duration, sleep};
 
 /// The request, and the first byte of the answer. The outcome follows as JSON.
@@ -35,11 +36,11 @@ fn name(client: SocketAddr) -> io::Result<net::SocketAddr> {
 }
 
 /// Serves the node's own user and root. `client` is the address of the client port.
-pub fn serve(app: App, client: SocketAddr) {
+pub(super) fn serve(app: App, client: SocketAddr, tasks: &mut JoinSet<()>) {
     let listener = name(client).and_then(|name| net::UnixListener::bind_addr(&name));
     let listener = listener.and_then(|it| it.set_nonblocking(true).map(|()| it));
     match listener.and_then(UnixListener::from_std) {
-        Ok(listener) => drop(tokio::spawn(accept(app, listener))),
+        Ok(listener) => drop(tasks.spawn(accept(app, listener))),
         Err(error) => tracing::warn!(
             target: "dui", event = "leave_needs_token", %error,
             remedy = "pass a token with the role admin to \"dui leave\", or send SIGTERM",

@@ -197,6 +197,8 @@ kinds! {
     PeerPortFull = "peer_port_full",
         "raise the hard limit of open files (ulimit -n), and restart the node. The port gets a \
          quarter of them, and each worker with clients needs a stream to the leader";
+    FileNotInUse = "file_not_in_use",
+        "the node still uses what it read before. Correct a wrong file before the next start";
 }
 
 impl Kind {

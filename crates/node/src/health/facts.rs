@@ -25,6 +25,8 @@ pub(super) struct Facts {
     pub(super) peer_port: Fill,
     /// For how long the certificate of the client port stays valid. Zero if it has expired.
     pub(super) certificate_left: Option<Duration>,
+    /// Why files of the node differ from what it uses.
+    pub(super) file_problems: Vec<String>,
 }
 
 /// The part of this node among the managers.

@@ -48,6 +48,18 @@ impl Handle {
         self.monitor.notes().certificate_expiry = Some(at);
     }
 
+    /// Tells the node why the set of files with this number is not in use, or that it is.
+    #[doc(hidden)]
+    pub fn note_file_problem(&self, set: usize, problem: Option<&str>) {
+        /// Conditions travel to other nodes, in answers of limited size.
+        const BYTES_MAX: usize = 512;
+        let problems = &mut self.monitor.notes().file_problems;
+        match problem {
+            Some(it) => problems.insert(set, it[..it.floor_char_boundary(BYTES_MAX)].into()),
+            None => problems.remove(&set),
+        };
+    }
+
     fn add_notes(&self, facts: &mut Facts) {
         let (notes, writer) = (self.monitor.notes(), &self.monitor.shared_writer);
         let left = |at: SystemTime| at.duration_since(SystemTime::now()).unwrap_or_default();
@@ -56,6 +68,7 @@ impl Handle {
             .map(|since| clock::mono().saturating_sub(since));
         facts.leaving |= notes.draining;
         facts.certificate_left = notes.certificate_expiry.map(left);
+        facts.file_problems = notes.file_problems.values().cloned().collect();
         facts.peer_port = self.monitor.peer_port.fill();
         facts.shared.write_error = writer.error();
         facts.disk = Disk {

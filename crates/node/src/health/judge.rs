@@ -51,6 +51,9 @@ pub(super) fn judge(facts: &Facts, past: &Past) -> Vec<Condition> {
     found.extend(shared(&facts.shared));
     found.extend(peer_port(facts.peer_port));
     found.extend(facts.certificate_left.and_then(certificate));
+    if !facts.file_problems.is_empty() {
+        found.push(Kind::FileNotInUse.of(Warning, facts.file_problems.join("; ")));
+    }
     for condition in &mut found {
         condition.node.clone_from(&facts.name);
     }

@@ -1,5 +1,6 @@
 //! Monitor: the state of the health model that all handles of a node share.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
@@ -28,6 +29,7 @@ pub(crate) struct Monitor {
 pub(super) struct Notes {
     pub(super) draining: bool,
     pub(super) certificate_expiry: Option<SystemTime>,
+    pub(super) file_problems: BTreeMap<usize, String>,
     pub(super) free_bytes: Option<u64>,
     /// Since when the disk has not told its free space.
     pub(super) disk_silent_since: Option<Mono>,

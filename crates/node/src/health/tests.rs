@@ -207,6 +207,9 @@ fn what_all_nodes_can_have_at_once_leaves_them_ready() {
     check("peer_port_full", |it| {
         (it.facts.peer_port.busy, it.facts.peer_port.total) = (21, 32)
     });
+    check("file_not_in_use", |it| {
+        it.facts.file_problems.push("wrong".into())
+    });
     check("nospace", |it| it.replica().alarm = true);
     check("store_nearly_full", |it| it.replica().store.bytes = 81);
     check("snapshot_failing", |it| {

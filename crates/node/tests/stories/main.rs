@@ -7,7 +7,6 @@ mod agreement;
 mod bad_input;
 mod cluster;
 mod consistent;
-mod examples;
 mod forgetting;
 mod intruder;
 mod lasting;

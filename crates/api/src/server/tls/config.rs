@@ -37,6 +37,7 @@ pub struct Tls {
     clients: Option<Arc<dyn ClientCertVerifier>>,
     parts: Arc<Parts>,
     expires_at: SystemTime,
+    foreign_lists: usize,
 }
 
 /// What the settings are made from.
@@ -112,7 +113,8 @@ impl Tls {
     }
 
     /// Refuses the client certificates in these revocation lists, which are DER or PEM. As in etcd,
-    /// a list does not expire, and an authority needs none.
+    /// a list does not expire, and an authority needs none. A list of an authority that signs no
+    /// accepted certificate has no effect.
     ///
     /// # Errors
     /// Why the lists cannot be used.
@@ -124,23 +126,30 @@ impl Tls {
             all.push(lists.to_vec().into());
         }
         // Of several lists of one issuer, webpki would read only the first.
-        let roots = self.parts.roots.iter().flat_map(|store| &store.roots);
-        let mut issuers: BTreeSet<&[u8]> = roots.map(|root| &root.subject[..]).collect();
+        let mut issuers = BTreeSet::new();
         for list in &all {
             let list = BorrowedCertRevocationList::from_der(list).map_err(|why| {
                 format!(
                     "expected a revocation list of version 2, as DER or with BEGIN X509 CRL ({why})"
                 )
             })?;
-            if !issuers.remove(CertRevocationList::from(list).issuer()) {
-                return Err(
-                    "it has a list of an authority that is not among those of clients, or \
-                            two lists of one: keep only the newest list of each"
-                        .into(),
-                );
+            if !issuers.insert(CertRevocationList::from(list).issuer().to_vec()) {
+                return Err("it has two lists of one authority: keep only the newest".into());
             }
         }
-        Self::of(self.parts.clone(), all, self.expires_at)
+        for root in self.parts.roots.iter().flat_map(|store| &store.roots) {
+            issuers.remove(&root.subject[..]);
+        }
+        Ok(Self {
+            foreign_lists: issuers.len(),
+            ..Self::of(self.parts.clone(), all, self.expires_at)?
+        })
+    }
+
+    /// How many revocation lists are of an authority that is not in the CA file.
+    #[doc(hidden)]
+    pub fn foreign_lists(&self) -> usize {
+        self.foreign_lists
     }
 
     fn of(
@@ -179,6 +188,7 @@ impl Tls {
             clients,
             parts,
             expires_at,
+            foreign_lists: 0,
         })
     }
 

@@ -14,11 +14,9 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
-use dui::files::save::Draft;
-use dui_api::App;
 use dui_node::Handle;
 use dui_node::kv::Level;
-use dui_node::service::Error;
+use dui_node::service::{Error, Service};
 use futures_util::StreamExt;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -27,7 +25,8 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use super::title::Title;
-use crate::settings::Settings;
+use crate::config::Config;
+use crate::files::save::Draft;
 
 /// The longest pause after a backup has failed.
 const RETRY: Duration = Duration::from_secs(30);
@@ -59,25 +58,25 @@ struct Saved {
 
 impl Schedule {
     /// `None` without `--backup-dir`.
-    pub(crate) fn of(settings: &Settings) -> Option<Self> {
+    pub(crate) fn of(config: &Config) -> Option<Self> {
         Some(Self {
-            dir: settings.backup_dir.value.clone()?,
-            every: settings.backup_interval.value.0,
-            keep: settings.backup_keep.value.get() as usize,
+            dir: config.backup_dir.clone()?,
+            every: config.backup_interval,
+            keep: config.backup_keep.get() as usize,
             future: BTreeMap::new(),
         })
     }
 
-    /// Makes backups for as long as the process runs.
-    pub(crate) async fn run(mut self, handle: Handle, app: App) {
+    /// Makes backups for ever. `note` gets the time of the newest, and the number of failures.
+    pub(crate) async fn run(mut self, handle: Handle, note: impl Fn(SystemTime, u64)) {
         let (mut newest, mut failures) = (SystemTime::now(), 0);
-        app.note_backups(newest, failures);
+        note(newest, failures);
         // If the directory cannot be read, the first backup fails and reports it.
         newest = self.apart(Self::unsaved_since).await.unwrap_or(newest);
         loop {
-            app.note_backups(newest, failures);
+            note(newest, failures);
             handle.consistent().other_leader(None).await;
-            let pause = match self.turn(&handle, &app).await {
+            let pause = match self.turn(&handle).await {
                 Ok(made) => {
                     newest = made;
                     self.every
@@ -92,14 +91,14 @@ impl Schedule {
                     RETRY.min(self.every)
                 }
             };
-            app.note_backups(newest, failures);
+            note(newest, failures);
             // A backup that takes longer than the interval must not keep the leader busy.
             sleep(pause.max(RETRY.min(self.every) / 2)).await;
         }
     }
 
     /// Makes a backup if one is due. Returns the time of the newest.
-    async fn turn(&mut self, handle: &Handle, app: &App) -> io::Result<SystemTime> {
+    async fn turn(&mut self, handle: &Handle) -> io::Result<SystemTime> {
         let header = handle.consistent().header().await;
         let header = header.ok_or_else(|| io::Error::other("the node knows no cluster"))?;
         let cluster = format!("{:016x}", header.cluster_id);
@@ -114,7 +113,7 @@ impl Schedule {
         let made = SystemTime::now();
         let new = Saved { made, cluster };
         let path = self.dir.join(new.name());
-        let title = save(app, path.clone()).await?;
+        let title = save(&handle.service(), path.clone()).await?;
         tracing::info!(
             target: "dui", event = "backup_saved", file = %path.display(), bytes = title.bytes,
             revision = title.entries_revision(),
@@ -206,18 +205,17 @@ impl Schedule {
 }
 
 /// Writes the leader's state to `path`. The disk may hang, so only other threads touch it.
-async fn save(app: &App, path: PathBuf) -> io::Result<Title> {
+async fn save(service: &Service, path: PathBuf) -> io::Result<Title> {
     let unsent = |why: &str| io::Error::other(format!("the leader did not send a backup: {why}"));
-    if let Err(Error::Denied(_)) = app.etcd().service().require(Level::Admin, "").await {
+    if let Err(Error::Denied(_)) = service.require(Level::Admin, "").await {
         return Err(unsent(
             "a worker has no right to it: set --backup-dir on a manager",
         ));
     }
-    let mut pieces = app
-        .etcd()
+    let mut pieces = service
         .backup()
         .await
-        .map_err(|it| unsent(it.message()))?;
+        .map_err(|it| unsent(&it.to_string()))?;
     let mut writing = spawn_blocking(move || Ok((Draft::new(&path)?, Title::default())));
     loop {
         let (mut draft, mut title) = writing.await?.map_err(|error: io::Error| error)?;
@@ -230,7 +228,7 @@ async fn save(app: &App, path: PathBuf) -> io::Result<Title> {
                 continue;
             }
             Ok(None) if title.is_complete() => None,
-            Ok(Some(Err(status))) => Some(unsent(status.message())),
+            Ok(Some(Err(error))) => Some(unsent(&error.to_string())),
             Ok(None) | Err(_) => Some(unsent("it has ended too early")),
         };
         let end = move || failure.map_or_else(|| draft.finish(), Err);

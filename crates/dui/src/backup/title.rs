@@ -2,43 +2,40 @@
 
 use dui_node::consensus::backup::Loading;
 
-use crate::bar::Bar;
-
-/// Follows a backup, and shows the progress.
+/// Follows a backup.
 #[derive(Default)]
-pub(super) struct Title {
+pub struct Title {
     beginning: Loading,
-    pub(super) bytes: u64,
+    pub bytes: u64,
 }
 
 impl Title {
     /// Takes note of the next piece. Only the pieces up to the first entries are decoded.
-    pub(super) fn read(&mut self, piece: &[u8]) {
+    pub fn read(&mut self, piece: &[u8]) {
         self.bytes += piece.len() as u64;
         if self.beginning.entries_revision().is_none() {
             self.beginning.read(piece);
         }
     }
 
-    pub(super) fn show(&self, bar: &mut Bar, doing: &str) {
-        let all = self.beginning.announced_bytes().unwrap_or(u64::MAX);
-        let megabytes = format_args!("{} MB", self.bytes / 1_000_000);
-        bar.show(doing, self.bytes as f64 / all as f64, megabytes);
+    /// How much of the backup has passed, from 0 to 1.
+    pub fn progress(&self) -> f64 {
+        self.bytes as f64 / self.beginning.announced_bytes().unwrap_or(u64::MAX) as f64
     }
 
     /// Whether as many bytes have passed as the backup announces.
-    pub(super) fn is_complete(&self) -> bool {
+    pub fn is_complete(&self) -> bool {
         self.beginning.announced_bytes() == Some(self.bytes)
     }
 
     /// The name of the cluster, and the revision of its elections and views. `None` for the
     /// unknown format of a newer node.
-    pub(super) fn cluster(&self) -> Option<(String, u64)> {
+    pub fn cluster(&self) -> Option<(String, u64)> {
         self.beginning.title()
     }
 
     /// The revision of the consistent entries. It is 1 if none was ever written.
-    pub(super) fn entries_revision(&self) -> i64 {
+    pub fn entries_revision(&self) -> i64 {
         self.beginning.entries_revision().unwrap_or(1)
     }
 }

@@ -16,33 +16,34 @@ use std::path::Path;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use dui::files::access::{create, foreign_owner, others_write, permissions, unreadable};
-use dui::files::text_file;
 use dui_node::core::Keyring;
 use nix::sys::prctl;
 use nix::unistd::Uid;
 use zeroize::Zeroizing;
 
+use super::access::{create, foreign_owner, others_write, permissions, unreadable};
+use super::text_file;
+
 const KEY_BYTES: usize = 32;
 /// The maximum number of bytes that are read from a key file. A real key file is much smaller. The
 /// limit is needed because the user might pass the path of a large file by mistake.
-pub(crate) const FILE_BYTES_MAX: u64 = 64 * 1024;
+pub(super) const FILE_BYTES_MAX: u64 = 64 * 1024;
 
 /// The result of reading a key file. `Ok` contains the keys, and a warning if another user owns the
 /// file or can read it. `Err` says what is wrong, and includes the path, the line number and the
 /// remedy. The error never contains any part of a key.
-pub(crate) type KeyFile<Keys = Keyring> = Result<(Keys, Option<String>), String>;
+pub type KeyFile<Keys = Keyring> = Result<(Keys, Option<String>), String>;
 
 /// Protects the memory of this process. Call this before reading keys. After the call, other
 /// processes of the same user cannot read the memory, and there are no core dumps. The root user
 /// can still attach a debugger.
-pub(crate) fn guard() {
+pub fn guard() {
     // This call cannot fail, because its argument is valid.
     let _ = prctl::set_dumpable(false);
 }
 
 /// Reads a key file.
-pub(crate) fn read(path: &Path) -> KeyFile {
+pub fn read(path: &Path) -> KeyFile {
     let place = path.display();
     let failed = |error: std::io::Error| match error.kind() {
         ErrorKind::NotFound => format!(
@@ -62,22 +63,9 @@ pub(crate) fn read(path: &Path) -> KeyFile {
     Ok((keys, warning))
 }
 
-/// Reads a key file again, with `read`. Returns `None` if the file is a pipe or a terminal,
-/// because such a file cannot be read a second time.
-pub(crate) fn read_again<Keys>(
-    path: &Path,
-    read: fn(&Path) -> KeyFile<Keys>,
-) -> Option<KeyFile<Keys>> {
-    match std::fs::metadata(path) {
-        Ok(found) if !found.file_type().is_file() => None,
-        // If `metadata` failed, `read` reports the error.
-        Ok(_) | Err(_) => Some(read(path)),
-    }
-}
-
 /// Checks the permissions of the key file. Returns an error if other users can write
 /// the file. Returns a warning if they can read it, or if it belongs to another user.
-pub(crate) fn judge(path: &Path, found: &Metadata) -> Result<Option<String>, String> {
+pub(super) fn judge(path: &Path, found: &Metadata) -> Result<Option<String>, String> {
     let place = path.display();
     let Some(mode) = permissions(found) else {
         return Ok(None);
@@ -110,7 +98,7 @@ pub(crate) fn judge(path: &Path, found: &Metadata) -> Result<Option<String>, Str
 ///
 /// # Errors
 /// If the file exists or cannot be written.
-pub(crate) fn generate(out: Option<&Path>) -> Result<Option<Zeroizing<String>>, String> {
+pub fn generate(out: Option<&Path>) -> Result<Option<Zeroizing<String>>, String> {
     let mut line = Zeroizing::new(String::with_capacity(4 * KEY_BYTES));
     STANDARD.encode_string(&random()?[..], &mut line);
     line.push('\n');
@@ -118,14 +106,14 @@ pub(crate) fn generate(out: Option<&Path>) -> Result<Option<Zeroizing<String>>, 
 }
 
 /// The bytes of a new key.
-pub(crate) fn random() -> Result<Zeroizing<[u8; KEY_BYTES]>, String> {
+pub(super) fn random() -> Result<Zeroizing<[u8; KEY_BYTES]>, String> {
     let mut bytes = Zeroizing::new([0; KEY_BYTES]);
     getrandom::fill(&mut bytes[..]).map_err(|error| format!("no randomness: {error}"))?;
     Ok(bytes)
 }
 
 /// Writes `text` to the new file `out`. Without `out`, returns it.
-pub(crate) fn deliver(
+pub(super) fn deliver(
     text: Zeroizing<String>,
     out: Option<&Path>,
 ) -> Result<Option<Zeroizing<String>>, String> {
@@ -214,17 +202,6 @@ mod tests {
         let data = keep.path().join("..data");
         std::os::unix::fs::symlink(&path, &data).unwrap();
         assert_eq!(read(&data).unwrap(), read(&path).unwrap());
-    }
-
-    #[test]
-    fn a_pipe_is_not_read_again() {
-        let (keep, path) = written(&generate(None).unwrap().unwrap(), 0o600);
-        assert_eq!(read_again(&path, read), Some(read(&path)));
-        let pipe = keep.path().join("pipe");
-        nix::unistd::mkfifo(&pipe, nix::sys::stat::Mode::S_IRWXU).unwrap();
-        assert_eq!(read_again(&pipe, read), None);
-        let missing = read_again(&keep.path().join("missing"), read);
-        assert!(missing.is_some_and(|read| read.is_err()));
     }
 
     #[test]

@@ -7,15 +7,15 @@ use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use dui::files::access::{foreign_owner, unreadable};
-use dui::files::text_file;
 use dui_node::core::ManagersKeys;
 use zeroize::Zeroizing;
 
-use crate::keys::{FILE_BYTES_MAX, KeyFile, deliver, judge, random};
+use super::access::{foreign_owner, unreadable};
+use super::keys::{FILE_BYTES_MAX, KeyFile, deliver, judge, random};
+use super::text_file;
 
 /// Reads the file of a node.
-pub(crate) fn read(path: &Path) -> KeyFile<ManagersKeys> {
+pub fn read(path: &Path) -> KeyFile<ManagersKeys> {
     let failed = |error| failure(path, &error);
     let file = File::open(path).map_err(failed)?;
     let found = file.metadata().map_err(failed)?;
@@ -29,10 +29,7 @@ pub(crate) fn read(path: &Path) -> KeyFile<ManagersKeys> {
 }
 
 /// Creates the managers' file `out`. Without `out`, returns its contents.
-pub(crate) fn generate(
-    optional: bool,
-    out: Option<&Path>,
-) -> Result<Option<Zeroizing<String>>, String> {
+pub fn generate(optional: bool, out: Option<&Path>) -> Result<Option<Zeroizing<String>>, String> {
     let line = ManagersKeys::private_line(&*random()?);
     let text = match optional {
         true => Zeroizing::new([line.as_str(), ManagersKeys::OPTIONAL, "\n"].concat()),
@@ -43,7 +40,7 @@ pub(crate) fn generate(
 
 /// Creates the workers' file `out` from the managers' `file`, or from stdin. Without `out`, returns
 /// its contents.
-pub(crate) fn public(
+pub fn public(
     file: Option<&Path>,
     out: Option<&Path>,
 ) -> Result<Option<Zeroizing<String>>, String> {

@@ -36,3 +36,17 @@ fn two_nodes_find_each_other_and_part_politely() {
         "{said}"
     );
 }
+
+#[test]
+fn entries_are_written_watched_and_listed() {
+    let said = run("entries");
+    for line in [
+        "wrote config/limit",
+        "batch: status 201",
+        "3 entries under config/",
+        "config/colour is Deleted",
+        "config/blob has 2 bytes",
+    ] {
+        assert!(said.contains(line), "{line}: {said}");
+    }
+}

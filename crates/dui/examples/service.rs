@@ -1,29 +1,24 @@
 //! A manager and a worker in one process. The worker's program writes, watches, locks and leads,
 //! without HTTP.
 //!
-//! Run it with `cargo run -p dui-node --example service`.
+//! Run it with `cargo run -p dui --example service`.
 
 use std::error::Error;
 use std::time::Duration;
 
-use dui_node::core::Role;
-use dui_node::kv::{Operation, PutRequest, Record, RequestOp, TxnRequest};
-use dui_node::{Node, Options, Port, Provider};
+use dui::consistent::{Operation, PutRequest, Record, RequestOp, TxnRequest};
+use dui::{Config, Role, Server};
 
 const TTL: Duration = Duration::from_secs(10);
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let manager = start(Role::Manager, Vec::new()).await?;
-    let join = Provider::Static(vec![manager.peer_address().into()]);
-    let worker = start(Role::Worker, vec![join]).await?;
-    // A new cluster must first elect its leader.
-    worker
-        .handle()
-        .consistent()
-        .leader(Duration::from_secs(30))
-        .await?;
-    let service = worker.handle().service();
+    let config = Config::new().isolated();
+    let manager = Server::start(config.clone()).await?;
+    let seed = manager.member().await?.address;
+    let worker = Server::start(config.role(Role::Worker).join([seed.into()])).await?;
+    worker.ready().await?;
+    let service = worker.consistent();
 
     let mut changes = service.watch("config/").await?;
     service.put("config/color", "red").await?;
@@ -50,34 +45,13 @@ async fn main() -> Result<(), Box<dyn Error>> {
     lock.release().await?;
 
     let leadership = service.elect("primary", "10.0.0.7:5432", TTL).await?;
-    if let Some(leader) = manager
-        .handle()
-        .service()
-        .elected("primary")
-        .await?
-        .leader()
-    {
+    if let Some(leader) = manager.consistent().elected("primary").await?.leader() {
         println!("the primary is {}", text(&leader));
     }
     leadership.release().await?;
 
-    worker.stop().await;
-    manager.stop().await;
-    Ok(())
-}
-
-async fn start(role: Role, discovery: Vec<Provider>) -> Result<Node, Box<dyn Error>> {
-    let options = Options {
-        cluster: format!("service-{}", std::process::id()).parse()?,
-        peer_port: Port {
-            number: 0,
-            asked: true,
-        },
-        role,
-        discovery,
-        ..Options::default()
-    };
-    Ok(Node::start(options).await?)
+    worker.shutdown().await?;
+    Ok(manager.shutdown().await?)
 }
 
 fn text(entry: &Record) -> String {

@@ -6,21 +6,20 @@
 
 use std::time::Duration;
 
-use dui_api::{App, Settings, client_router, serve};
+use dui::{Config, Server};
 use dui_client::{Client, Operation, WatchEvent, WatchFilter, WriteOptions};
-use dui_node::{Node, Options, Port, Provider};
-use tokio::net::TcpListener;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
-    let (ann, at_ann) = start("ann", &[]).await?;
-    let (bo, at_bo) = start("bo", &[ann.peer_address().into()]).await?;
+    let config = Config::new().isolated();
+    let ann = Server::start(config.clone()).await?;
+    let bo = Server::start(config.join([ann.member().await?.address.into()])).await?;
 
     // The client uses one of these nodes. If that node fails, the client switches to the other
     // node.
-    let client = Client::of(&[&at_ann, &at_bo])?;
+    let client = Client::of(&[&ann, &bo].map(|it| it.client_address().to_string()))?;
     let written = client
         .put("config/limit", "80", &WriteOptions::default())
         .await?;
@@ -63,38 +62,5 @@ async fn main() -> Result<()> {
     while let Some(entry) = entries.next().await? {
         println!("{} has {} bytes", entry.key, entry.value.as_bytes().len());
     }
-    bo.stop().await;
-    ann.stop().await;
     Ok(())
-}
-
-/// Starts a node. Returns the node and the address of its API.
-async fn start(name: &str, join: &[dui_node::PeerPlace]) -> Result<(Node, String)> {
-    let any = Port {
-        number: 0,
-        asked: true,
-    };
-    let options = Options {
-        name: Some(name.parse()?),
-        peer_port: any,
-        discovery: vec![Provider::Static(join.to_vec())],
-        ..Options::default()
-    };
-    let node = Node::start(options).await?;
-    let listener = TcpListener::bind("127.0.0.1:0").await?;
-    let client_address = listener.local_addr()?;
-    let settings = Settings {
-        open: false,
-        metrics_token: false,
-        insecure: false,
-        requests_per_second: None,
-        max_concurrent_streams: None,
-        client_address,
-        // This example has no health port, so the value of this address does not matter.
-        health_address: client_address,
-        drain: Duration::ZERO,
-    };
-    let router = client_router(App::new(node.handle(), settings));
-    tokio::spawn(serve(listener, router, std::future::pending()));
-    Ok((node, client_address.to_string()))
 }

@@ -1,0 +1,6 @@
+//! Backup: the backups that a node makes by itself.
+
+pub(crate) mod schedule;
+mod title;
+
+pub use title::Title;

@@ -1,0 +1,82 @@
+//! Host: completes the options of a node with what its container says.
+
+use dui_node::core::{Keyring, NodeName};
+use dui_node::{Options, Place, Provider};
+
+use super::fields::Config;
+use crate::files::keys;
+
+impl Config {
+    /// The cluster keys. Reads the key file in this thread.
+    #[doc(hidden)]
+    pub fn read_keys(&self) -> Result<Keyring, String> {
+        match &self.key_file {
+            Some(path) => Ok(keys::read(path)?.0),
+            None => Ok(self.node.keys.clone()),
+        }
+    }
+
+    /// `keys` are those of the key file, if there is one.
+    #[doc(hidden)]
+    pub fn options(&self, keys: Keyring) -> Result<Options, String> {
+        let mut options = self.node.clone();
+        if self.key_file.is_some() {
+            options.keys = keys;
+        }
+        if !self.join.is_empty() {
+            options.discovery.push(Provider::Static(self.join.clone()));
+        }
+        options.name = options.name.or_else(name_of_container);
+        let pod_ip = std::env::var_os("POD_IP").unwrap_or_default();
+        with_pod_ip(options, &pod_ip.to_string_lossy())
+    }
+}
+
+fn with_pod_ip(mut options: Options, text: &str) -> Result<Options, String> {
+    let bind_decides = match &options.bind {
+        Place::Address(ip) => !ip.is_unspecified(),
+        Place::LinkLocal { .. } | Place::Subnet(_) | Place::Named(_) => true,
+        Place::Auto => false,
+    };
+    // If `--bind` gives the address, the variable is probably inherited, and not meant for dui.
+    if text.is_empty() || bind_decides && options.advertise.is_none() {
+        return Ok(options);
+    }
+    options.pod_ip = Some(text.parse().map_err(|_| {
+        format!(
+            "POD_IP: '{text}' is not an IP address: set POD_IP from status.podIP (fieldRef), or \
+             pass the address with --bind"
+        )
+    })?);
+    Ok(options)
+}
+
+/// The host name, if this process is the first of a container. In Kubernetes, it names the pod.
+fn name_of_container() -> Option<NodeName> {
+    if std::process::id() != 1 {
+        return None;
+    }
+    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").ok()?;
+    name.trim().parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn a_pod_ip_that_is_no_address_is_refused_where_it_matters() {
+        for bind in ["auto", "0.0.0.0"] {
+            let with = |text| with_pod_ip(Config::new().bind(bind.parse().unwrap()).node, text);
+            let problem = with("$(POD_IP)").unwrap_err();
+            assert!(problem.contains("$(POD_IP)") && problem.contains("status.podIP"));
+            assert_eq!(with("10.0.0.7").unwrap().pod_ip, "10.0.0.7".parse().ok());
+            assert_eq!(with("").unwrap().pod_ip, None);
+        }
+        assert_eq!(
+            with_pod_ip(Options::default(), "junk").unwrap().pod_ip,
+            None
+        );
+    }
+}

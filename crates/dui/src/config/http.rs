@@ -1,0 +1,99 @@
+//! HTTP: the settings of the client port and of the health port.
+
+use std::num::NonZeroU32;
+use std::path::PathBuf;
+
+use dui_node::Port;
+
+#[derive(Clone, Debug)]
+pub(crate) struct HttpConfig {
+    pub(crate) client_port: Port,
+    pub(crate) health_port: Port,
+    pub(crate) etcd_port: Option<Port>,
+    pub(crate) consul_port: Option<Port>,
+    pub(crate) advertise_client_url: Option<String>,
+    pub(crate) token_file: Option<PathBuf>,
+    pub(crate) tls_cert: Option<PathBuf>,
+    pub(crate) tls_key: Option<PathBuf>,
+    pub(crate) client_ca: Option<PathBuf>,
+    pub(crate) client_crl: Option<PathBuf>,
+    pub(crate) allow_tls12: bool,
+    pub(crate) metrics_token: bool,
+    pub(crate) api_insecure: bool,
+    pub(crate) requests_per_second: Option<NonZeroU32>,
+    pub(crate) max_concurrent_streams: Option<NonZeroU32>,
+}
+
+impl Default for HttpConfig {
+    fn default() -> Self {
+        let asked = false;
+        let [client_port, health_port] = [7777, 8888].map(|number| Port { number, asked });
+        Self {
+            client_port,
+            health_port,
+            etcd_port: None,
+            consul_port: None,
+            advertise_client_url: None,
+            token_file: None,
+            tls_cert: None,
+            tls_key: None,
+            client_ca: None,
+            client_crl: None,
+            allow_tls12: false,
+            metrics_token: false,
+            api_insecure: false,
+            requests_per_second: None,
+            max_concurrent_streams: None,
+        }
+    }
+}
+
+impl HttpConfig {
+    pub(super) fn ports(&self) -> impl Iterator<Item = (&'static str, Port)> {
+        let always = [("client", self.client_port), ("health", self.health_port)];
+        always.into_iter().chain(self.further_ports())
+    }
+
+    /// The ports that work like the client port.
+    pub(crate) fn further_ports(&self) -> impl Iterator<Item = (&'static str, Port)> {
+        let all = [("etcd", self.etcd_port), ("consul", self.consul_port)].into_iter();
+        all.filter_map(|(what, port)| Some((what, port?)))
+    }
+
+    /// Names the settings that exclude each other, or lack another.
+    pub(super) fn conflicts(&self) -> impl Iterator<Item = &'static str> {
+        let (has_tokens, has_tls) = (self.token_file.is_some(), self.tls_cert.is_some());
+        let url = self.advertise_client_url.as_deref().unwrap_or_default();
+        let rules = [
+            (
+                has_tokens && self.api_insecure,
+                "--api-insecure opens the API without tokens, but --token-file requires tokens: \
+                 pass only one of the two",
+            ),
+            (
+                has_tls && url.starts_with("http://"),
+                "--advertise-client-url begins with http://, but the port uses TLS: write https://",
+            ),
+            (
+                self.metrics_token && !has_tokens,
+                "--metrics-token needs a token file: pass --token-file, too",
+            ),
+            (
+                has_tls != self.tls_key.is_some(),
+                "--tls-cert and --tls-key belong together: pass both or neither",
+            ),
+            (
+                self.client_crl.is_some() && self.client_ca.is_none(),
+                "--client-crl needs the authorities: pass --client-ca, too",
+            ),
+            (
+                self.client_ca.is_some() && !(has_tokens && has_tls),
+                "--client-ca needs TLS, and a token file that says what each client may do: pass \
+                 --tls-cert, --tls-key and --token-file, too",
+            ),
+        ];
+        rules
+            .into_iter()
+            .filter_map(|(is_broken, text)| is_broken.then_some(text))
+    }
+}

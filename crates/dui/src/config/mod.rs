@@ -1,0 +1,12 @@
+//! Config: the settings of a node, and the only way in which they reach it.
+
+pub mod allowed;
+mod fields;
+mod host;
+#[cfg(feature = "http")]
+mod http;
+mod setters;
+
+pub use fields::{Config, Program};
+#[cfg(feature = "http")]
+pub(crate) use http::HttpConfig;

@@ -1,0 +1,157 @@
+//! Files: reads files that belong together, once they are complete.
+//!
+//! Half a file can look valid, such as the first of two keys. The one rule is: *files are complete
+//! if none of them changes from before the read until [`SETTLE`] after it.* Only the read at the
+//! start does not wait. A file system can hang, so all reads run in other threads.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+use super::version::Version;
+
+const SETTLE: Duration = Duration::from_millis(250);
+
+/// Files, and the function that reads them.
+pub struct Files<T> {
+    paths: Arc<[PathBuf]>,
+    read: Arc<dyn Fn() -> Result<T, String> + Send + Sync>,
+    /// The versions at the last read.
+    versions: Vec<Version>,
+    /// Why those versions are not in use.
+    pub(super) problem: Option<String>,
+}
+
+impl<T: Send + 'static> Files<T> {
+    /// Files that were read in another way. The first look reads them again.
+    pub fn new(
+        paths: Vec<PathBuf>,
+        read: impl Fn() -> Result<T, String> + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            paths: paths.into(),
+            read: Arc::new(read),
+            versions: Vec::new(),
+            problem: None,
+        }
+    }
+
+    /// Reads the files for the first time.
+    pub(crate) async fn open(
+        paths: Vec<PathBuf>,
+        read: impl Fn() -> Result<T, String> + Send + Sync + 'static,
+    ) -> (Self, Result<T, String>) {
+        let mut files = Self::new(paths, read);
+        files.versions = versions(&files.paths).await;
+        let contents = files.read().await;
+        files.problem = contents.as_ref().err().cloned();
+        (files, contents)
+    }
+
+    /// Waits until the files are complete, and returns their contents. `None` if they are as they
+    /// were, unless they are wanted `anyway`.
+    pub(super) async fn changed(&mut self, anyway: bool) -> Option<Result<T, String>> {
+        let mut before = versions(&self.paths).await;
+        loop {
+            let is_known = before == self.versions;
+            if let Some(stream) = before.iter().position(|it| *it == Version::Stream) {
+                let is_first = std::mem::replace(&mut self.versions, before).is_empty();
+                let path = self.paths[stream].display();
+                let why = format!(
+                    "{path} is a pipe or a device, so it is read only at the start: restart the node"
+                );
+                return (!is_known && !is_first).then_some(Err(why));
+            } else if is_known && !anyway {
+                return None;
+            }
+            let contents = self.read().await;
+            if !is_known {
+                sleep(SETTLE).await;
+            }
+            let after = versions(&self.paths).await;
+            if after == before {
+                self.versions = after;
+                return Some(contents);
+            }
+            before = after;
+        }
+    }
+
+    /// The paths, for people.
+    pub fn names(&self) -> String {
+        let names: Vec<_> = self.paths.iter().map(|it| it.to_string_lossy()).collect();
+        names.join(", ")
+    }
+
+    async fn read(&self) -> Result<T, String> {
+        let read = self.read.clone();
+        let done = spawn_blocking(move || read()).await;
+        done.map_err(|error| error.to_string())?
+    }
+}
+
+async fn versions(paths: &Arc<[PathBuf]>) -> Vec<Version> {
+    if paths.is_empty() {
+        return Vec::new();
+    }
+    let paths = paths.clone();
+    let all = spawn_blocking(move || paths.iter().map(|it| Version::of(it)).collect());
+    // It fails only if the runtime shuts down.
+    all.await.unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use std::fs;
+    use std::path::Path;
+
+    use super::*;
+
+    /// Whenever the file says "half", its writer goes on just after the read.
+    fn reader(path: &Path) -> impl Fn() -> Result<String, String> + use<> {
+        let path = path.to_owned();
+        move || {
+            let text = fs::read_to_string(&path).map_err(|error| error.kind().to_string())?;
+            if text == "half" {
+                fs::write(&path, "half and half").unwrap();
+            }
+            Ok(text)
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_file_is_read_again_when_it_has_changed_and_is_complete() {
+        let directory = tempfile::tempdir().unwrap();
+        let [path, next] = ["file", "next"].map(|it| directory.path().join(it));
+        let (mut files, missing) = Files::open(vec![path.clone()], reader(&path)).await;
+        assert!(missing.is_err());
+        for (written, read) in [("ann", "ann"), ("bob", "bob"), ("half", "half and half")] {
+            assert_eq!(files.changed(false).await, None);
+            fs::write(&path, written).unwrap();
+            assert_eq!(files.changed(false).await, Some(Ok(read.into())));
+            assert_eq!(files.changed(true).await, Some(Ok(read.into())));
+        }
+        // So Kubernetes updates a secret.
+        fs::write(&next, "cy").unwrap();
+        fs::rename(&next, &path).unwrap();
+        assert_eq!(files.changed(false).await, Some(Ok("cy".into())));
+        fs::remove_file(&path).unwrap();
+        assert_eq!(files.changed(false).await, Some(missing));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_pipe_is_not_read_again_and_a_change_beside_it_is_reported() {
+        let directory = tempfile::tempdir().unwrap();
+        let [pipe, other] = ["pipe", "other"].map(|it| directory.path().join(it));
+        nix::unistd::mkfifo(&pipe, nix::sys::stat::Mode::S_IRWXU).unwrap();
+        let (mut files, _) = Files::open(vec![pipe, other.clone()], || Ok(())).await;
+        assert_eq!(files.changed(true).await, None);
+        fs::write(other, "new").unwrap();
+        let problem = files.changed(false).await.unwrap().unwrap_err();
+        assert!(problem.contains("restart the node"), "{problem}");
+    }
+}

@@ -1,0 +1,150 @@
+//! Start: puts a node together from its settings.
+//!
+//! Files are read and ports are opened first, so a mistake there stops a node that no other has
+//! heard of. The node gets its limits, roles and tokens before it reads its first packet.
+
+use dui_node::core::{Keyring, ManagersKeys};
+use dui_node::kv::Limits;
+use dui_node::{Handle, Location, Node, Options, Provider, StartError};
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use tracing::field::display;
+
+use crate::backup::schedule::Schedule;
+use crate::config::Config;
+use crate::error::Error;
+use crate::reload::Reloader;
+use crate::rotation::Rotation;
+use crate::server::{LAST_WRITE, Server};
+use crate::{catalog, http};
+
+/// The target of the log events that `dui run` shows at every level.
+pub const ALWAYS: &str = "dui::always";
+
+impl Server {
+    /// Starts a node on the current tokio runtime. Returns when all ports accept connections, with
+    /// every setting in force. The node may know no other yet: see [`Self::ready`].
+    ///
+    /// # Errors
+    /// [`Error::Config`]. No part of the node runs then.
+    pub async fn start(config: Config) -> Result<Self, Error> {
+        boxed(config).await.map_err(Error::Config)
+    }
+}
+
+/// A future is compiled in the crate that polls it. With the box, that is not every caller's.
+#[inline(never)]
+fn boxed(config: Config) -> BoxFuture<'static, Result<Server, String>> {
+    start(config).boxed()
+}
+
+async fn start(config: Config) -> Result<Server, String> {
+    tokio::runtime::Handle::try_current().map_err(|_| StartError::NoRuntime.to_string())?;
+    config.check().map_err(|problems| problems.join("\n"))?;
+    let (key_file, keys) = Rotation::<Keyring>::open(config.key_file.clone()).await?;
+    let (managers_key_file, managers_keys) =
+        Rotation::<ManagersKeys>::open(config.managers_key_file.clone()).await?;
+    let options = config.options(keys)?;
+    let location = locate(&options).await?;
+    let http = http::Opened::open(&config, location.bind()).await?;
+    let catalog = catalog::Opened::open(&config).await?;
+
+    let discovery = describe(&options.discovery);
+    let launch = Node::prepare(location, options, managers_keys).await;
+    let launch = launch.map_err(|error| error.to_string())?;
+    let handle = launch.handle();
+    let mut ports = http.ports();
+    ports.extend(catalog.address().map(|at| ("dns", at)));
+    ports.push(("peer", launch.peer_address()));
+    (config.program.on_name)(launch.member().name.as_str());
+    tune(&handle, &config);
+    let mut reloader = Reloader::new(handle.clone());
+    key_file.follow(&handle, &mut reloader);
+    managers_key_file.follow(&handle, &mut reloader);
+    let http = http.guard(&config, &handle, &mut reloader);
+
+    let node = launch.go();
+    let own_ports = ports.iter().map(|(_, at)| at.port()).collect();
+    let catalog = match catalog
+        .start(&config, &handle, own_ports, &mut reloader)
+        .await
+    {
+        Ok(catalog) => catalog,
+        Err(problem) => {
+            _ = timeout(LAST_WRITE, node.stop()).await;
+            return Err(problem);
+        }
+    };
+    let http = http.serve(&node, &catalog.services);
+    let mut backups = JoinSet::new();
+    if let Some(schedule) = Schedule::of(&config) {
+        backups.spawn(schedule.run(handle.clone(), http.backup_metrics()));
+    }
+
+    let at = |what: &str| Some(ports.iter().find(|(name, _)| *name == what)?.1);
+    for (port, wanted) in config.tcp_ports().chain([("peer", config.node.peer_port)]) {
+        let (from, to) = (wanted.number, at(port).map(|it| it.port()));
+        if from != 0 && to != Some(from) {
+            tracing::info!(target: "dui", event = "port_moved", port, from, to);
+        }
+    }
+    let (member, at) = (node.member(), |what| at(what).map(display));
+    tracing::info!(
+        target: ALWAYS, event = "ready", member = %member.name, id = %member.id,
+        address = %member.address, client = at("client"), health = at("health"), etcd = at("etcd"),
+        consul = at("consul"), dns = at("dns"), discovery, cluster = %config.node.cluster,
+        incarnation = member.incarnation.0, dashboard = http.dashboard(&config),
+    );
+    Ok(Server {
+        node: node.into(),
+        handle,
+        catalog,
+        http,
+        reloader,
+        backups,
+        leave_timeout: config.node.leave_timeout,
+    })
+}
+
+async fn locate(options: &Options) -> Result<Location, String> {
+    if options.insecure && options.keys.primary().is_none() {
+        tracing::warn!(
+            target: "dui", event = "insecure", remedy = "pass --key-file",
+            reason = "--insecure: anybody on the network can join this cluster and read everything",
+        );
+    }
+    let location = options.locate().await.map_err(|error| error.to_string())?;
+    for reason in location.skipped() {
+        tracing::warn!(
+            target: "dui", event = "address_rule_skipped", reason,
+            address = %location.advertise(), instead = location.reason(),
+        );
+    }
+    Ok(location)
+}
+
+/// Applies the settings for which [`Options`] has no field, and cannot get one.
+fn tune(node: &Handle, config: &Config) {
+    node.set_request_limits(Limits::new(config.max_request_bytes, config.max_txn_ops));
+    node.set_watch_progress_interval(config.watch_progress_interval);
+    if let Some(role) = config.forwarded_role {
+        node.set_forwarded_role(role);
+    }
+}
+
+/// The discovery providers, in the form that `--discovery` accepts.
+fn describe(providers: &[Provider]) -> String {
+    let names = providers.iter().map(|provider| match provider {
+        Provider::Multicast => "multicast".to_owned(),
+        Provider::Broadcast => "broadcast".to_owned(),
+        Provider::Dns(place) => format!("dns:{place}"),
+        Provider::File(path) => format!("file:{}", path.display()),
+        Provider::Static(_) => "static".to_owned(),
+    });
+    match names.collect::<Vec<_>>().as_slice() {
+        [] => "none".into(),
+        names => names.join(","),
+    }
+}

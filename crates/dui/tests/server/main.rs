@@ -1,0 +1,8 @@
+//! Tests of whole nodes inside this process.
+
+#![allow(clippy::unwrap_used)]
+
+mod examples;
+mod life;
+mod place;
+mod reloading;
