@@ -21,25 +21,29 @@ const BODY_BYTES_MAX: usize = 8 * 1024;
 /// The future that a handler returns.
 type Answering = Pin<Box<dyn Future<Output = Response> + Send>>;
 
+/// Extracts the arguments of a handler, and calls it.
+type Answer = fn(Request, App) -> Answering;
+
 /// The largest body of a route, in bytes. It can depend on the limits of consistent requests.
 type BodyMax = fn(dui_kv::Limits) -> usize;
 
 /// A handler with its role and its limits.
 ///
 /// This type is a handler and not a middleware layer, because with a layer axum would
-/// copy the route several times for each request.
+/// copy the route several times for each request. It is not generic, because the code of this
+/// module and of axum would then be compiled once for each of a hundred routes.
 #[derive(Clone, Debug)]
-pub(crate) struct Route<H> {
+pub(crate) struct Route {
     role: Role,
     command: Option<&'static str>,
     body_bytes_max: BodyMax,
     builders: Option<Builders>,
     refuse: fn(Refusal) -> Response,
-    handler: H,
+    handler: Answer,
 }
 
-impl<H> Route<H> {
-    pub(crate) fn new(role: Role, handler: H) -> Self {
+impl Route {
+    pub(crate) fn new(role: Role, handler: Answer) -> Self {
         Self {
             role,
             command: None,
@@ -78,7 +82,7 @@ impl<H> Route<H> {
     }
 }
 
-impl<T: 'static, H: Handler<T, App, Future = Answering>> Handler<T, App> for Route<H> {
+impl Handler<(), App> for Route {
     type Future = Answering;
 
     fn call(self, request: Request, app: App) -> Self::Future {
@@ -96,11 +100,11 @@ impl<T: 'static, H: Handler<T, App, Future = Answering>> Handler<T, App> for Rou
         let app = app.acting_for(identity(request.extensions()));
         let response = match self.builders.zip(in_flight) {
             Some((builders, in_flight)) if request.method().is_safe() => {
-                let handler = move |request| handler.clone().call(request, app.clone());
+                let handler = move |request| handler(request, app.clone());
                 let answer = builders.answer(request.into_parts().0, in_flight, handler);
                 Box::pin(async move { answer.await.unwrap_or_else(refuse) })
             }
-            _ => handler.call(request, app),
+            _ => handler(request, app),
         };
         let Some(command) = command else {
             return response;

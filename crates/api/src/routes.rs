@@ -7,6 +7,7 @@
 
 use axum::Router;
 use axum::extract::{Request, State};
+use axum::handler::Handler;
 use axum::http::{Method, Uri};
 use axum::response::Response;
 use axum::routing::{MethodRouter, delete, get, post, put};
@@ -63,11 +64,11 @@ macro_rules! routes {
         fn client_routes() -> Router<App> {
             let router = Router::new();
             $(
-                let route = Route::new(Role::$role, $($handler)::+)$(.command($command))?$(.with_body($body_bytes_max))?$(.$direct())?;
+                let route = Route::new(Role::$role, |request, app| Handler::call($($handler)::+, request, app))$(.command($command))?$(.with_body($body_bytes_max))?$(.$direct())?;
                 let router = add(router, $path, $method(route));
             )+
             $(
-                let route = Route::new(Role::$its_role, $($its_handler)::+).refusing(consul::refuse);
+                let route = Route::new(Role::$its_role, |request, app| Handler::call($($its_handler)::+, request, app)).refusing(consul::refuse);
                 let methods = $its_method(route$(.with_body($its_bytes_max))?);
                 let router = add(router, $its_path, methods.fallback(consul::unknown));
             )+
@@ -251,7 +252,10 @@ pub(crate) fn unguarded(app: App) -> Router {
         // Etcd serves its metrics on the client port, so scrapers look for them there.
         .route(
             "/metrics",
-            get(Route::new(Role::Read, health::scrape).direct()),
+            get(Route::new(Role::Read, |request, app| {
+                Handler::call(health::scrape, request, app)
+            })
+            .direct()),
         )
         .fallback(other_path)
         .method_not_allowed_fallback(wrong_method)
