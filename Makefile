@@ -30,8 +30,10 @@ CRATES := $(or $(CARGO_HOME),$(HOME)/.cargo)/registry/src
 STATIC_FLAGS := -C target-feature=+crt-static -C relocation-model=static --cfg getrandom_backend="linux_getrandom" \
 	--remap-path-prefix=$(CRATES)=crates
 
+# Only tests need the crates that Cargo.toml optimises. A profile cannot undo that, but a flag can.
 run:
-	@cargo run -p dui-cli -- up
+	@cargo run -p dui-cli --no-default-features --profile quick \
+		--config 'target."cfg(unix)".rustflags=["-Copt-level=0"]' -- up
 
 install:
 	@RUSTFLAGS='$(STATIC_FLAGS)' cargo install --locked --path crates/cli --target $(STATIC_TARGET)
@@ -92,6 +94,7 @@ harness: tools
 clippy:
 	@cargo clippy --quiet --workspace --all-targets -- -D warnings
 	@cargo clippy --quiet -p dui --no-default-features -- -D warnings
+	@cargo clippy --quiet --workspace --no-default-features --bin dui -- -D warnings
 	@cargo clippy --quiet --workspace --features dui-sim/bugs,dui-groups/simulation --profile test \
 		--test bugs --bin dui-sim --bin dui-groups -- -D warnings
 
@@ -195,6 +198,7 @@ deploy-test: $(if $(DUI_BIN),,stripped)
 	@python3 -m tests.deploy.swarm "$(DEPLOYED)"
 
 docs:
+	@RUSTDOCFLAGS="-D warnings" cargo doc --quiet --workspace --no-deps --bin dui
 	@RUSTDOCFLAGS="-D warnings" cargo doc --quiet --workspace --no-deps
 
 # The documents as a site. mdBook is installed at the first call.

@@ -32,8 +32,10 @@ use dui_api::Role;
 use dui_client::SharedChoice;
 use dui_node::core::ClusterName;
 
+#[cfg(feature = "measure")]
 use crate::bench::LoadArgs;
 use crate::settings::Flags;
+#[cfg(feature = "measure")]
 use crate::sim::SimArgs;
 use crate::version::version;
 pub(crate) use address::{Address, Ask};
@@ -241,6 +243,7 @@ pub(crate) enum Command {
     /// Checks whether a node is healthy. Exit code 1 if it is not.
     Health(HealthArgs),
     /// Simulates a cluster of thousands of nodes, in virtual time.
+    #[cfg(feature = "measure")]
     Sim(SimArgs),
     /// Measures how fast a running cluster answers under load.
     ///
@@ -252,6 +255,7 @@ pub(crate) enum Command {
     /// little effect on the results. With --rate, requests are scheduled at fixed times, even if
     /// the node is slow. Each latency is measured from the scheduled time. Use --rate to measure
     /// the latencies that other programs would see.
+    #[cfg(feature = "measure")]
     Bench(BenchArgs),
     /// Finds out why nodes do not find one another, and what to do.
     ///
@@ -585,6 +589,7 @@ pub(crate) struct RestoreArgs {
     pub(crate) json: bool,
 }
 
+#[cfg(feature = "measure")]
 #[derive(Debug, Args)]
 pub(crate) struct BenchArgs {
     #[command(flatten)]

@@ -14,6 +14,7 @@ mod args;
 mod ask;
 mod backup;
 mod bar;
+#[cfg(feature = "measure")]
 mod bench;
 mod completion;
 mod context;
@@ -37,6 +38,7 @@ mod self_signed;
 mod service;
 mod settings;
 mod signals;
+#[cfg(feature = "measure")]
 mod sim;
 mod stderr;
 mod supervisor;
@@ -134,7 +136,9 @@ async fn dispatch(command: Command) -> Result<u8, Failure> {
         Command::Backup(args) => backup::backup(args).await,
         Command::Restore(args) => backup::restore(args).await,
         Command::Health(args) => ask::health(args).await,
+        #[cfg(feature = "measure")]
         Command::Sim(args) => sim::sim(&args),
+        #[cfg(feature = "measure")]
         Command::Bench(args) => Box::pin(bench::bench(args)).await,
         Command::Doctor(args) => return doctor::doctor(args).await,
         Command::Keys(args) => match args.command {

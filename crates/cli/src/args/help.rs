@@ -243,12 +243,12 @@ pub(super) fn explained(command: Command) -> Command {
         let rows = rows.iter();
         rows.map(|(name, meaning)| row(name, meaning)).collect()
     };
-    let about = |name: &str| {
-        let about = command.find_subcommand(name).and_then(Command::get_about);
-        about.map(ToString::to_string).unwrap_or_default()
+    let described = |name: &&str| {
+        let about = command.find_subcommand(name)?.get_about()?;
+        Some(row(name, &about.to_string()))
     };
     let group = |(title, names): &(&str, &[&str])| {
-        let rows: String = names.iter().map(|name| row(name, &about(name))).collect();
+        let rows: String = names.iter().filter_map(described).collect();
         titled(title, &rows) + "\n"
     };
     let groups: String = GROUPS.iter().map(group).collect();

@@ -45,7 +45,9 @@ pub(crate) use acts::{forget, health, leave};
 pub(crate) use client::{client, client_at, client_of_one, given};
 pub(crate) use consistent::compact;
 pub(crate) use endpoints::endpoints;
-pub(crate) use entries::{delete, get, list, put, write_options};
+#[cfg(feature = "measure")]
+pub(crate) use entries::write_options;
+pub(crate) use entries::{delete, get, list, put};
 pub(crate) use events::{event, events};
 pub(crate) use export::export;
 pub(crate) use held::{elect, lock};
