@@ -120,7 +120,7 @@ fn a_worker_names_the_cause_if_no_manager_has_an_api() {
     let emma = embed(&runtime, &cluster, "emma");
     let worker = cluster.start("will", &["--role", "worker"]);
     eventually("the status names the cause", || {
-        done(&worker, &["status"]).find("critical   leader_without_api on emma")
+        done(&worker, &["status"]).find("warning    leader_without_api on emma")
     });
     assert!(runtime.block_on(emma.handle().health()).unwrap().ready);
 }

@@ -152,7 +152,7 @@ kinds! {
     WritesStalled = "writes_stalled",
         "check the disks of the voters, and the links between them";
     LeaderWithoutApi = "leader_without_api",
-        "if clients of other nodes need consistent entries, start a manager with \"dui run\"";
+        "if clients need that, start a manager with \"dui run\"";
     LogDamaged = "log_damaged",
         "check the disk. A healthy majority sends a new copy; if there is none, see \"dui recover \
          --quorum\"";

@@ -45,7 +45,7 @@ pub(super) fn judge(facts: &Facts, past: &Past) -> Vec<Condition> {
         found.extend(replica(own));
     }
     if facts.cluster.lacks_api {
-        let cause = "the leader is embedded in a program without the API, so backups and requests through older nodes fail";
+        let cause = "the leader is embedded in a program without the API, so requests through older nodes can fail, and etcd's status of a worker lacks figures";
         found.push(Kind::LeaderWithoutApi.of(Info, cause));
     }
     found.extend(shared(&facts.shared));

@@ -97,13 +97,13 @@ impl Handle {
                 _ => {}
             }
         }
-        // A cluster of embedded nodes needs no API. But the clients of this node need it.
+        // A cluster of embedded nodes needs no API. But some clients of this node need it.
         for condition in &mut health.conditions {
             if condition.is_any(&[Kind::LeaderWithoutApi])
                 && self.desk.serves_api()
                 && condition.lasted >= GRACE
             {
-                condition.severity = Severity::Critical;
+                condition.severity = Severity::Warning;
             }
         }
         health.conditions.sort_by_key(|it| Reverse(it.severity));
