@@ -19,7 +19,7 @@
 //! ```
 //!
 //! Start this program twice, or beside `dui run`, and the nodes form a cluster on loopback.
-//! [`Config`] has a method for each flag, with the same default. Any tokio runtime with time and
+//! [`Config`] has the settings of `dui run`, with their defaults. Any tokio runtime with time and
 //! I/O will do in place of [`runtime`]. Do not block it: a silent node is soon called failed.
 //!
 //! # Consistent entries and locks
@@ -88,7 +88,8 @@
 //! - **Signals.** Call [`Server::shutdown`] for SIGTERM, and [`Server::reload`] for SIGHUP. End
 //!   the program if [`Server::stopped`] returns.
 //! - **The log.** The node emits `tracing` events whose targets begin with `dui`.
-//! - **Open files.** The node derives its limits on connections from the soft limit of the process.
+//! - **Open files.** Each node derives its limits on connections from the whole soft limit.
+//! - **Core dumps.** The keys are in memory. `dui run` turns dumps off with `PR_SET_DUMPABLE`.
 //! - **Commands.** The node starts no process, so a service cannot be checked by a command.
 //!
 //! # Without the HTTP API
@@ -135,15 +136,19 @@ pub use shared::Shared;
 /// The types of [`Server::consistent`]. The requests are those of etcd.
 pub mod consistent {
     pub use dui_node::kv::{
-        Body, Compare, CompareResult, CompareTarget, DeleteRangeRequest, Error as Refusal, Event,
-        KeyValue, Operand, Operation, PutRequest, Range, RangeRequest, Record, RequestOp,
-        TxnRequest,
+        Body, Change, CompactionRequest, Compare, CompareResult, CompareTarget, DeleteRangeRequest,
+        Error as Refusal, Event, KeyValue, LeaseTtl, Operand, Operation, PutRequest, Range,
+        RangeRequest, Record, RequestOp, Response, TxnRequest, WatchCreateRequest,
     };
-    pub use dui_node::service::{Announced, Error, Lease, Lock, Service, TxnOutcome, Watch};
+    pub use dui_node::service::{
+        Announced, Error, Lease, LeaseList, LeaseState, Lock, Renewed, Service, TxnOutcome, Watch,
+    };
 }
 
 /// The types of [`Server::services`].
 pub mod services {
-    pub use dui_services::catalog::{Check, Definition, Instance, Listed, Status, Subnet};
+    pub use dui_services::catalog::{
+        Catalog, Check, Definition, Instance, Listed, Node, Status, Subnet,
+    };
     pub use dui_services::{Error, Held, Services};
 }

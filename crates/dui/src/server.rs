@@ -136,10 +136,12 @@ impl Server {
         fatal.map_or(Error::Stopped, |it| Error::Config(it.to_string()))
     }
 
-    /// Leaves the cluster, closes all ports, and unlocks the data directory.
+    /// Leaves the cluster, closes all ports, and unlocks the data directory. It waits only a second
+    /// for the last writes, so a disk that hangs can keep the directory locked.
     ///
     /// # Errors
-    /// [`Error::Unconfirmed`] if no other member has confirmed in time. The node has stopped anyway.
+    /// [`Error::Unconfirmed`] if no other member has confirmed in time, [`Error::Stopped`] if the
+    /// node had stopped before. In each case, the node no longer runs.
     pub async fn shutdown(mut self) -> Result<(), Error> {
         self.http.drain().await;
         self.backups.abort_all();

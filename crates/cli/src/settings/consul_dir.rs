@@ -41,14 +41,20 @@ pub(super) fn read(dir: &Path, all: &mut Vec<Definition>) -> Result<(), String> 
 fn paths(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let all = read_dir(dir)?.map(|entry| Ok(entry?.path()));
     let mut all = all.collect::<io::Result<Vec<_>>>()?;
-    // macOS puts a file `._NAME` beside each one that it copies.
-    let is_hidden = |path: &Path| {
-        path.file_name()
-            .is_some_and(|it| it.as_encoded_bytes().starts_with(b"."))
-    };
-    all.retain(|it| it.extension().is_some_and(|it| it == "json" || it == "hcl") && !is_hidden(it));
+    all.retain(|it| is_read(it));
     all.sort();
     Ok(all)
+}
+
+pub(super) fn is_read(path: &Path) -> bool {
+    // macOS puts a file `._NAME` beside each one that it copies.
+    let is_hidden = path
+        .file_name()
+        .is_some_and(|it| it.as_encoded_bytes().starts_with(b"."));
+    !is_hidden
+        && path
+            .extension()
+            .is_some_and(|it| it == "json" || it == "hcl")
 }
 
 fn add(files: &mut ConsulFiles, path: &Path) -> Result<(), String> {

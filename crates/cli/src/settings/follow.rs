@@ -9,6 +9,7 @@ use dui::Server;
 use dui::reload::{Files, Outcome, User};
 use dui::services::{Definition, Services};
 
+use super::consul_dir;
 use super::load::Loaded;
 use super::table::Settings;
 use super::value::LogLevel;
@@ -32,7 +33,9 @@ pub(crate) fn follow(
         services: server.services().clone(),
         set_level: Box::new(set_level),
     };
-    server.reloader().follow(files, in_use);
+    server
+        .reloader()
+        .follow(files.selecting(consul_dir::is_read), in_use);
 }
 
 struct InUse {
@@ -51,7 +54,7 @@ impl User<Result<Loaded, String>> for InUse {
             if is_asked {
                 tracing::error!(target: "dui", event = "reload_failed", reason);
             }
-            format!("{names}: the settings have a mistake, which SIGHUP writes into the log")
+            format!("{names}: the settings cannot be read, and --print-config says why")
         })?;
         if is_asked {
             let level = loaded.settings.log_level.value;
@@ -63,7 +66,9 @@ impl User<Result<Loaded, String>> for InUse {
         }
         match self.settings.differences(&loaded.settings).as_slice() {
             [] if loaded.instances == self.instances => Ok(()),
-            [] | ["log-level"] => Err(format!("{names}: a change waits for SIGHUP")),
+            [] | ["log-level"] => Err(format!(
+                "{names}: a change waits for SIGHUP, or in a terminal for a restart"
+            )),
             all => Err(format!(
                 "{names}: a change of {} waits for a restart",
                 all.join(", ")

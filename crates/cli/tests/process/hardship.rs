@@ -153,7 +153,7 @@ fn a_hang_up_without_a_terminal_reloads_the_log_level() {
             "log-level = 'debug'\ndrain = '1s'",
             "a change of drain waits for a restart",
         ),
-        ("drain = 'hunter2'", "the settings have a mistake"),
+        ("drain = 'hunter2'", "the settings cannot be read"),
     ] {
         std::fs::write(&config, text).unwrap();
         eventually(cause, || status().find(cause));

@@ -16,8 +16,8 @@ use super::http::HttpConfig;
 
 /// The settings of a node.
 ///
-/// A method does what the flag of `dui run` with its name does, and `dui run --help` says more
-/// about each. A later call replaces an earlier one. [`Server::start`](crate::Server::start)
+/// A method does the same as the flag of `dui run` with its name, or the flag that it mentions.
+/// A later call replaces an earlier one. [`Server::start`](crate::Server::start)
 /// refuses wrong values, and names them all.
 ///
 /// ```

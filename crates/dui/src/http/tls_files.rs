@@ -138,7 +138,7 @@ impl Paths {
         if let (Some(path), lists @ 1..) = (&self.client_crl, tls.foreign_lists()) {
             tracing::warn!(
                 target: "dui", event = "crl_of_other_authority", file = %path.display(), lists,
-                remedy = "remove the lists whose authority is not in --client-ca, unless it is an intermediate one",
+                remedy = "check that this is the right file: such a list counts only if its authority is an intermediate one",
             );
         }
     }

@@ -1,8 +1,8 @@
 //! Files: reads files that belong together, once they are complete.
 //!
 //! Half a file can look valid, such as the first of two keys. The one rule is: *files are complete
-//! if none of them changes from before the read until [`SETTLE`] after it.* Only the read at the
-//! start does not wait. A file system can hang, so all reads run in other threads.
+//! when none of them has changed for [`SETTLE`].* Whoever starts a node or asks for a reload says
+//! that they are complete. A file system can hang, so all reads run in other threads.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,13 +11,25 @@ use std::time::Duration;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use super::version::Version;
+use super::version::{Counts, Version};
 
-const SETTLE: Duration = Duration::from_millis(250);
+const SETTLE: Duration = Duration::from_secs(1);
+/// The shortest wait after the read of a changed file. The clock of a file system can be wrong.
+const SETTLE_MIN: Duration = Duration::from_millis(200);
+
+/// Why the node looks at files.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Occasion {
+    Routine,
+    /// The last read has failed.
+    Retry,
+    Asked,
+}
 
 /// Files, and the function that reads them.
 pub struct Files<T> {
     paths: Arc<[PathBuf]>,
+    counts: Counts,
     read: Arc<dyn Fn() -> Result<T, String> + Send + Sync>,
     /// The versions at the last read.
     versions: Vec<Version>,
@@ -33,10 +45,17 @@ impl<T: Send + 'static> Files<T> {
     ) -> Self {
         Self {
             paths: paths.into(),
+            counts: |_| false,
             read: Arc::new(read),
             versions: Vec::new(),
             problem: None,
         }
+    }
+
+    /// Of a path that is a directory, follows the files that `counts` selects.
+    #[must_use]
+    pub fn selecting(self, counts: Counts) -> Self {
+        Self { counts, ..self }
     }
 
     /// Reads the files for the first time.
@@ -45,16 +64,16 @@ impl<T: Send + 'static> Files<T> {
         read: impl Fn() -> Result<T, String> + Send + Sync + 'static,
     ) -> (Self, Result<T, String>) {
         let mut files = Self::new(paths, read);
-        files.versions = versions(&files.paths).await;
+        files.versions = files.look().await;
         let contents = files.read().await;
         files.problem = contents.as_ref().err().cloned();
         (files, contents)
     }
 
-    /// Waits until the files are complete, and returns their contents. `None` if they are as they
-    /// were, unless they are wanted `anyway`.
-    pub(super) async fn changed(&mut self, anyway: bool) -> Option<Result<T, String>> {
-        let mut before = versions(&self.paths).await;
+    /// Waits until the files are complete, and returns their contents. `None` if a routine look
+    /// finds them as they were.
+    pub(super) async fn changed(&mut self, occasion: Occasion) -> Option<Result<T, String>> {
+        let mut before = self.look().await;
         loop {
             let is_known = before == self.versions;
             if let Some(stream) = before.iter().position(|it| *it == Version::Stream) {
@@ -64,14 +83,19 @@ impl<T: Send + 'static> Files<T> {
                     "{path} is a pipe or a device, so it is read only at the start: restart the node"
                 );
                 return (!is_known && !is_first).then_some(Err(why));
-            } else if is_known && !anyway {
+            } else if is_known && occasion == Occasion::Routine {
                 return None;
             }
             let contents = self.read().await;
             if !is_known {
-                sleep(SETTLE).await;
+                let age = before
+                    .iter()
+                    .map(Version::age)
+                    .min()
+                    .filter(|_| occasion != Occasion::Asked);
+                sleep(SETTLE.saturating_sub(age.unwrap_or(SETTLE)).max(SETTLE_MIN)).await;
             }
-            let after = versions(&self.paths).await;
+            let after = self.look().await;
             if after == before {
                 self.versions = after;
                 return Some(contents);
@@ -91,16 +115,16 @@ impl<T: Send + 'static> Files<T> {
         let done = spawn_blocking(move || read()).await;
         done.map_err(|error| error.to_string())?
     }
-}
 
-async fn versions(paths: &Arc<[PathBuf]>) -> Vec<Version> {
-    if paths.is_empty() {
-        return Vec::new();
+    async fn look(&self) -> Vec<Version> {
+        if self.paths.is_empty() {
+            return Vec::new();
+        }
+        let (paths, counts) = (self.paths.clone(), self.counts);
+        let all = spawn_blocking(move || paths.iter().map(|it| Version::of(it, counts)).collect());
+        // It fails only if the runtime shuts down.
+        all.await.unwrap_or_default()
     }
-    let paths = paths.clone();
-    let all = spawn_blocking(move || paths.iter().map(|it| Version::of(it)).collect());
-    // It fails only if the runtime shuts down.
-    all.await.unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -109,6 +133,7 @@ mod tests {
     use std::fs;
     use std::path::Path;
 
+    use super::Occasion::{Asked, Routine};
     use super::*;
 
     /// Whenever the file says "half", its writer goes on just after the read.
@@ -130,17 +155,17 @@ mod tests {
         let (mut files, missing) = Files::open(vec![path.clone()], reader(&path)).await;
         assert!(missing.is_err());
         for (written, read) in [("ann", "ann"), ("bob", "bob"), ("half", "half and half")] {
-            assert_eq!(files.changed(false).await, None);
+            assert_eq!(files.changed(Routine).await, None);
             fs::write(&path, written).unwrap();
-            assert_eq!(files.changed(false).await, Some(Ok(read.into())));
-            assert_eq!(files.changed(true).await, Some(Ok(read.into())));
+            assert_eq!(files.changed(Routine).await, Some(Ok(read.into())));
+            assert_eq!(files.changed(Asked).await, Some(Ok(read.into())));
         }
         // So Kubernetes updates a secret.
         fs::write(&next, "cy").unwrap();
         fs::rename(&next, &path).unwrap();
-        assert_eq!(files.changed(false).await, Some(Ok("cy".into())));
+        assert_eq!(files.changed(Routine).await, Some(Ok("cy".into())));
         fs::remove_file(&path).unwrap();
-        assert_eq!(files.changed(false).await, Some(missing));
+        assert_eq!(files.changed(Routine).await, Some(missing));
     }
 
     #[tokio::test(start_paused = true)]
@@ -149,9 +174,33 @@ mod tests {
         let [pipe, other] = ["pipe", "other"].map(|it| directory.path().join(it));
         nix::unistd::mkfifo(&pipe, nix::sys::stat::Mode::S_IRWXU).unwrap();
         let (mut files, _) = Files::open(vec![pipe, other.clone()], || Ok(())).await;
-        assert_eq!(files.changed(true).await, None);
+        assert_eq!(files.changed(Asked).await, None);
         fs::write(other, "new").unwrap();
-        let problem = files.changed(false).await.unwrap().unwrap_err();
+        let problem = files.changed(Routine).await.unwrap().unwrap_err();
         assert!(problem.contains("restart the node"), "{problem}");
+    }
+
+    #[tokio::test]
+    async fn a_file_is_not_taken_before_it_has_settled() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let mut files = Files::new(vec![file.path().into()], || Ok(()));
+        assert_eq!(files.changed(Routine).await, Some(Ok(())));
+        let written = file.path().metadata().unwrap().modified().unwrap();
+        assert!(written.elapsed().unwrap() >= Duration::from_secs(1));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_the_selected_files_of_a_directory_count_also_beside_dev_null() {
+        let directory = tempfile::tempdir().unwrap();
+        let files = Files::new(vec!["/dev/null".into(), directory.path().into()], || Ok(()));
+        let mut files = files.selecting(|it| it.ends_with("web.json"));
+        for (name, is_read) in [("first", true), ("out.log", false), ("web.json", true)] {
+            fs::write(directory.path().join(name), "").unwrap();
+            assert_eq!(
+                files.changed(Routine).await,
+                is_read.then_some(Ok(())),
+                "{name}"
+            );
+        }
     }
 }

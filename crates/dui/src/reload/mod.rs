@@ -17,6 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 pub use self::files::Files;
+use self::files::Occasion;
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Unchanged files can become usable, as when the process has file descriptors again.
@@ -95,7 +96,6 @@ async fn follow<T: Send + 'static>(
     note: impl Fn(Option<&str>),
 ) {
     let (names, mut read_at) = (files.names(), Instant::now());
-    let mut reported = files.problem.clone();
     loop {
         let request = tokio::select! {
             () = sleep(LOOK_EVERY), if !names.is_empty() => None,
@@ -105,9 +105,13 @@ async fn follow<T: Send + 'static>(
         let is_asked = request.is_some();
         user.tick();
         let earlier = files.problem.clone();
-        let is_due = earlier.is_some() && read_at.elapsed() >= RETRY_EVERY;
+        let occasion = match earlier {
+            _ if is_asked => Occasion::Asked,
+            Some(_) if read_at.elapsed() >= RETRY_EVERY => Occasion::Retry,
+            _ => Occasion::Routine,
+        };
         let changed = {
-            let mut changed = pin!(files.changed(is_asked || is_due));
+            let mut changed = pin!(files.changed(occasion));
             loop {
                 match timeout(COMPLETE_MAX, &mut changed).await {
                     Ok(changed) => break changed,
@@ -122,15 +126,13 @@ async fn follow<T: Send + 'static>(
                 Err(problem) => Some(problem),
             };
         }
-        // A certificate and its key do not arrive together. So a problem must last for two looks.
-        let is_news = files.problem != reported && (files.problem.is_none() || earlier.is_some());
-        if is_asked || is_news {
-            reported.clone_from(&files.problem);
-            reported.iter().for_each(|reason| user.report(reason));
+        let problem = files.problem.as_deref();
+        note(problem);
+        if let Some(reason) = problem.filter(|_| is_asked || files.problem != earlier) {
+            user.report(reason);
         }
-        note(reported.as_deref());
         if let Some(request) = request {
-            _ = request.send(reported.clone().map_or(Ok(()), Err));
+            _ = request.send(files.problem.clone().map_or(Ok(()), Err));
         }
     }
 }
