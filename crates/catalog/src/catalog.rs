@@ -35,6 +35,7 @@ pub struct Node {
     /// Whether it has left or is forgotten. It is then shown only during its grace.
     pub has_left: bool,
     /// Whether it has missed a probe, and has not answered since.
+    #[doc(hidden)]
     pub is_suspect: bool,
 }
 
@@ -253,6 +254,7 @@ impl Catalog {
     }
 
     /// The checks of a node itself.
+    #[doc(hidden)]
     pub fn checks_of(&self, node: NodeId) -> impl Iterator<Item = &CheckResult> {
         let all = self.records_of(node).filter(|(_, it)| it.is_of_node());
         all.flat_map(|(_, it)| &it.checks)

@@ -29,9 +29,11 @@ pub struct Check {
     pub id: Option<String>,
     /// What people call it. Default: its id.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
     pub name: Option<String>,
     /// More about it, for people. All nodes learn it.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
     pub notes: Option<String>,
     /// A URL, or a path at the instance's address and port.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -41,6 +43,7 @@ pub struct Check {
     pub tcp: Option<String>,
     /// The same for gRPC's health protocol. `/SERVICE` can follow.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
     pub grpc: Option<String>,
     /// The longest time between two heartbeats.
     #[serde(with = "duration", skip_serializing_if = "Option::is_none")]
@@ -62,27 +65,35 @@ pub struct Check {
     pub headers: BTreeMap<String, String>,
     /// The body of the request.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
     pub body: Option<String>,
     /// Whether a redirect fails. Otherwise one within the same host and port is followed.
     #[serde(skip_serializing_if = "Not::not")]
+    #[doc(hidden)]
     pub disable_redirects: bool,
     /// Whether a check by `tcp` or `grpc` uses TLS.
     #[serde(skip_serializing_if = "Not::not")]
+    #[doc(hidden)]
     pub tls: bool,
     /// The name by which TLS asks for the server. Default: the host of the target.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
     pub tls_server_name: Option<String>,
     /// Whether an authority of the node's host must vouch for the server.
     #[serde(skip_serializing_if = "Not::not")]
+    #[doc(hidden)]
     pub tls_verify: bool,
     /// So many runs in a row must fail before it warns. Default: failures do not make it warn.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
     pub failures_before_warning: Option<u16>,
     /// So many runs in a row must fail before it is critical. Default 1.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
     pub failures_before_critical: Option<u16>,
     /// So many runs in a row must succeed before it recovers. Default 1.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
     pub successes_before_passing: Option<u16>,
     /// The status before the first result. Default: critical.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -108,6 +119,7 @@ pub enum Probe {
     /// Opens a connection.
     Tcp(Target),
     /// Asks by gRPC for the health of this service, or without a name for that of the server.
+    #[doc(hidden)]
     Grpc(Target, String),
     /// Waits for heartbeats.
     Ttl(Duration),
@@ -126,6 +138,7 @@ pub enum Target {
 
 impl Probe {
     /// Where it connects to.
+    #[doc(hidden)]
     pub fn target(&self) -> Option<&Target> {
         match self {
             Self::Http { target, .. } | Self::Tcp(target) | Self::Grpc(target, _) => Some(target),

@@ -45,9 +45,11 @@ pub struct Definition {
     pub checks: Vec<Check>,
     /// Further addresses, by their purpose. Consul's routes show them.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[doc(hidden)]
     pub tagged_addresses: BTreeMap<String, TaggedAddress>,
     /// A flag that Consul's routes show.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[doc(hidden)]
     pub enable_tag_override: bool,
 }
 

@@ -96,15 +96,19 @@ pub struct Instance {
     pub awaits_holder: bool,
     /// Further addresses, by their purpose.
     #[prost(btree_map = "string, message", tag = "13")]
+    #[doc(hidden)]
     pub tagged_addresses: BTreeMap<String, TaggedAddress>,
     /// When it was first registered, in ms since 1970 by its node's clock. 0 from an older node.
     #[prost(uint64, tag = "14")]
+    #[doc(hidden)]
     pub created_ms: u64,
     /// When its definition last changed.
     #[prost(uint64, tag = "15")]
+    #[doc(hidden)]
     pub modified_ms: u64,
     /// Consul's flag. It is only shown.
     #[prost(bool, tag = "16")]
+    #[doc(hidden)]
     pub enable_tag_override: bool,
 }
 
@@ -112,6 +116,7 @@ pub struct Instance {
 #[derive(Clone, PartialEq, Eq, Hash, Message, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
+#[doc(hidden)]
 pub struct TaggedAddress {
     /// A host or a URL.
     #[prost(string, tag = "1")]
@@ -139,15 +144,19 @@ pub struct CheckResult {
     pub reason: String,
     /// What people call it, or empty.
     #[prost(string, tag = "5")]
+    #[doc(hidden)]
     pub name: String,
     /// More about it, for people.
     #[prost(string, tag = "6")]
+    #[doc(hidden)]
     pub notes: String,
     /// The better [`Status`] that it would have if it had not failed so often.
     #[prost(enumeration = "Status", optional, tag = "7")]
+    #[doc(hidden)]
     pub held_back: Option<i32>,
     /// Whether it is a check of the node, which counts for all of its instances.
     #[prost(bool, tag = "8")]
+    #[doc(hidden)]
     pub is_of_node: bool,
 }
 

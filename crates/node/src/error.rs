@@ -21,6 +21,7 @@ use crate::storage::StorageError;
 pub enum StartError {
     /// The data directory is a copy of that of a running node.
     #[error(transparent)]
+    #[doc(hidden)]
     Copied(Fatal),
     /// The node can be reached from the network, but has no cluster key.
     #[error(

@@ -28,6 +28,7 @@ pub struct TimelineEvent {
     /// The id and the name of the member. `None` for `no_leader`.
     pub member: Option<(NodeId, String)>,
     /// The service, if the change is that of an instance. `member` is then its node.
+    #[doc(hidden)]
     pub service: Option<String>,
     /// More about the change, for people.
     pub detail: String,

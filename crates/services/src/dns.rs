@@ -105,6 +105,7 @@ impl Dns {
 
     /// Puts at most so many instances into an answer, chosen at random. Default: all that fit.
     #[must_use]
+    #[doc(hidden)]
     pub fn with_records_max(self, records_max: Option<NonZeroU16>) -> Self {
         Self {
             records_max,

@@ -22,5 +22,6 @@ pub struct Options {
     /// Without it, a check with a command is critical.
     pub run_command: Option<RunCommand>,
     /// What Consul's routes and DNS call the cluster: a DNS label. Default: `dc1`.
+    #[doc(hidden)]
     pub datacenter: Option<String>,
 }

@@ -36,6 +36,7 @@ pub enum Subject {
     /// The zone itself.
     Zone,
     /// The name server of the zone. Only the server knows its address.
+    #[doc(hidden)]
     Server,
     /// A name without records, but with names below it. NXDOMAIN would deny those too (RFC 8020).
     Branch,

@@ -262,6 +262,7 @@ impl Token {
     ///
     /// # Errors
     /// [`BadPrefixes`].
+    #[doc(hidden)]
     pub fn with_services(self, names: Vec<String>) -> Result<Self, BadPrefixes> {
         let keys = self.prefixes.keys.clone();
         self.limited(Prefixes::new(keys, names)?)
