@@ -40,12 +40,12 @@ fn a_handler_that_fails_hangs_or_floods_costs_only_its_answer() {
         "case $DUI_QUERY in hang) sleep 60;; flood) exec yes;; fail) exit 3;; *) echo ok;; esac";
     let mut ann = cluster.start("ann", &["--handler", handler]);
     let asked = Instant::now();
-    for (name, told) in [
-        ("hang", "SIGTERM"),
-        ("flood", "more than 8192 bytes"),
-        ("fail", "exit code 3"),
+    for (name, timeout, told) in [
+        ("hang", "1s", "SIGTERM"),
+        ("flood", "5s", "more than 8192 bytes"),
+        ("fail", "5s", "exit code 3"),
     ] {
-        let answer = ann.ask(&["query", name, "--timeout", "1s"]);
+        let answer = ann.ask(&["query", name, "--timeout", timeout]);
         assert_eq!(answer.status.code(), Some(1), "{}", stderr(&answer));
         let failed = ann.says("handler_failed", |line| line["query"] == name);
         let reason = failed["reason"].as_str().unwrap();

@@ -103,8 +103,14 @@ async fn a_remaining_manager_has_every_record_of_its_log_even_without_a_known_ma
     for survivor in ALL {
         let (cluster, _) = Cluster::led().await;
         // A later record, such as that of the cluster version, would write the commit of this one.
-        let writer = cluster.group(cluster.settled().await).unwrap();
+        let leader = cluster.settled().await;
+        // The majority must need the survivor. Otherwise, it can learn of the commit before it has
+        // written the record, and write both together.
+        let third = ALL.into_iter().find(|id| ![leader, survivor].contains(id));
+        cluster.cut(third.unwrap());
+        let writer = cluster.group(leader).unwrap();
         let acknowledged = writer.write(record(1)).await.unwrap().revision;
+        cluster.heal();
         let group = cluster.group(survivor).unwrap();
         cluster.settled().await;
         // The group is still running, and `full_copy` must include the acknowledged record. The
