@@ -33,6 +33,7 @@ mod handle;
 pub mod health;
 mod history;
 mod host;
+mod identity;
 mod kit;
 mod limits;
 mod location;
