@@ -48,7 +48,8 @@ impl TlsFiles {
             allow_tls12: config.allow_tls12,
         };
         let all = paths.all().cloned().collect();
-        let (files, tls) = Files::open(all, move || paths.tls().inspect(|it| paths.warn(it))).await;
+        let (files, tls) =
+            Files::open(all, move || paths.tls().and_then(|it| paths.warn(it))).await;
         Ok(Some(Self {
             certificate,
             files,
@@ -122,14 +123,12 @@ impl Paths {
     }
 
     /// Logs what is odd about files that can be used.
-    fn warn(&self, tls: &Tls) {
-        for (path, found) in self
-            .all()
-            .filter_map(|it| Some((it, fs::metadata(it).ok()?)))
-        {
+    fn warn(&self, tls: Tls) -> Result<Tls, String> {
+        for path in self.all() {
+            let place = path.display();
+            let found = fs::metadata(path).map_err(|error| format!("{place}: {error}"))?;
             warn_of_owner(path, &found);
             if *path == self.key && permissions(&found).is_some_and(|mode| mode & 0o004 != 0) {
-                let place = path.display();
                 let reason =
                     format!("everybody on this machine can read {place}: chmod 600 {place}");
                 tracing::warn!(target: "dui", event = "tls_key_open", reason);
@@ -141,6 +140,7 @@ impl Paths {
                 remedy = "check that this is the right file: such a list counts only if its authority is an intermediate one",
             );
         }
+        Ok(tls)
     }
 
     fn tls(&self) -> Result<Tls, String> {
