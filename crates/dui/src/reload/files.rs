@@ -87,6 +87,7 @@ impl<T: Send + 'static> Files<T> {
                 return None;
             }
             let contents = self.read().await;
+            let was_still = self.look().await == before;
             if !is_known {
                 let age = before
                     .iter()
@@ -96,8 +97,14 @@ impl<T: Send + 'static> Files<T> {
                 sleep(SETTLE.saturating_sub(age.unwrap_or(SETTLE)).max(SETTLE_MIN)).await;
             }
             let after = self.look().await;
-            if after == before {
-                self.versions = after;
+            // A program that keeps writing the same bytes must not keep them from being used.
+            if was_still
+                && before
+                    .iter()
+                    .zip(&after)
+                    .all(|(it, now)| it.says_the_same_as(now))
+            {
+                self.versions = before;
                 return Some(contents);
             }
             before = after;
@@ -178,6 +185,24 @@ mod tests {
         fs::write(other, "new").unwrap();
         let problem = files.changed(Routine).await.unwrap().unwrap_err();
         assert!(problem.contains("restart the node"), "{problem}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_file_that_keeps_getting_the_same_bytes_is_complete() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("file");
+        let mut files = Files::new(vec![path.clone()], reader(&path));
+        let writer = async {
+            for _ in 0..100 {
+                crate::files::save::save(&path, b"ann").unwrap();
+                sleep(Duration::from_millis(70)).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = writer => panic!("it was never complete"),
+            read = files.changed(Routine) => assert_eq!(read, Some(Ok("ann".into()))),
+        }
     }
 
     #[tokio::test]

@@ -16,8 +16,13 @@ const DEV_NULL: u64 = nix::sys::stat::makedev(1, 3);
 /// One version of a file, or of the files in a directory. Symbolic links are followed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Version {
-    /// With the time of the last change.
-    Digest(blake3::Hash, SystemTime),
+    Known {
+        /// Of the metadata, and of the first bytes.
+        digest: blake3::Hash,
+        /// Of all bytes, if the file is small.
+        contents: Option<blake3::Hash>,
+        changed_at: SystemTime,
+    },
     /// A pipe or a terminal, which cannot be read a second time.
     Stream,
     Unreadable(ErrorKind),
@@ -34,18 +39,34 @@ impl Version {
     /// For how long the file has been as it is. Zero if that is not known.
     pub(super) fn age(&self) -> Duration {
         match self {
-            Self::Digest(_, at) => at.elapsed().unwrap_or_default(),
+            Self::Known { changed_at, .. } => changed_at.elapsed().unwrap_or_default(),
             _ => Duration::ZERO,
+        }
+    }
+
+    /// Whether the file is unchanged, or was written again with the same bytes.
+    pub(super) fn says_the_same_as(&self, other: &Self) -> bool {
+        match (self, other) {
+            (
+                Self::Known {
+                    contents: Some(own),
+                    ..
+                },
+                Self::Known { contents, .. },
+            ) => *contents == Some(*own),
+            _ => self == other,
         }
     }
 
     fn read(path: &Path, counts: Counts) -> io::Result<Self> {
         let (found, mut digest) = (fs::metadata(path)?, blake3::Hasher::new());
-        let mut changed_at = UNIX_EPOCH;
+        let (mut contents, mut changed_at) = (None, UNIX_EPOCH);
         if found.file_type().is_file() {
             let mut head = Zeroizing::new(vec![0; found.len().min(HEAD_BYTES) as usize]);
             let count = File::open(path)?.read(&mut head)?;
-            changed_at = add(digest.update(&head[..count]), &found);
+            digest.update(&head[..count]);
+            contents = (count as u64 == found.len()).then(|| digest.finalize());
+            changed_at = add(&mut digest, &found);
         } else if found.file_type().is_dir() {
             for entry in fs::read_dir(path)? {
                 let file = Some(entry?.path()).filter(|it| counts(it));
@@ -56,7 +77,11 @@ impl Version {
         } else if found.rdev() != DEV_NULL {
             return Ok(Self::Stream);
         }
-        Ok(Self::Digest(digest.finalize(), changed_at))
+        Ok(Self::Known {
+            digest: digest.finalize(),
+            contents,
+            changed_at,
+        })
     }
 }
 
