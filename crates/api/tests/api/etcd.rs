@@ -317,6 +317,8 @@ async fn a_client_that_has_gone_does_not_wait_for_a_lock() {
 #[tokio::test]
 async fn the_json_gateway_has_as_many_requests_open_as_one_connection() {
     let ann = TestNode::start("ann", &[]).await;
+    // A watch can end during the first election, and would then give up its turn.
+    ann.service().put("led", "").await.unwrap();
     let settings = Settings {
         max_concurrent_streams: NonZeroU32::new(1),
         ..ann.settings
