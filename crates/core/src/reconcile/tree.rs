@@ -48,8 +48,7 @@ enum Node<V> {
 
 #[derive(Debug)]
 struct Child<V> {
-    /// A lower bound for the keys in this child. The first child of a node is an
-    /// exception: it also contains all keys below this bound.
+    /// A lower bound for the keys in this child. The bounds of the children of a node ascend.
     lo: Key,
     print: Fingerprint,
     /// No item of this child is due before this time; see [`due`].
@@ -91,6 +90,10 @@ impl<V> Tree<V> {
         }
         leaf.shrink_to_fit();
         level.extend(Child::of(Node::Leaf(leaf)));
+        // Lower keys may come later. When they split the first leaf, the bounds must stay sorted.
+        if let Some(first) = level.first_mut() {
+            first.lo = LOWEST;
+        }
         while level.len() > 1 {
             let mut above = Vec::new();
             let mut inner = Vec::new();

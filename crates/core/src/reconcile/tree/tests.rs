@@ -26,6 +26,20 @@ fn judge(tree: &Tree<u64>, model: &BTreeMap<Key, u64>, lo: &Key, hi: &Key) {
     }
 }
 
+#[test]
+fn a_loaded_tree_finds_the_keys_that_later_come_below_its_first() {
+    let model: BTreeMap<Key, u64> = (0..6_000).map(|n| (key(n), n)).collect();
+    for loaded in [FILL + 1, FILL * FILL + 1] {
+        let mut later: Vec<_> = model.clone().into_iter().collect();
+        let mut tree = Tree::from_sorted(later.split_off(later.len() - loaded));
+        for (key, n) in later {
+            tree.insert(key, n);
+        }
+        assert!(model.iter().all(|(key, n)| tree.get(key) == Some(n)));
+        judge(&tree, &model, &LOWEST, &HIGHEST);
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
