@@ -54,7 +54,7 @@ def story(show, program):
         return net.wait_for(what, condition, user.PATIENCE_S)
 
     for name in "tls", "next":
-        user.succeed(show.binary, "tls", "self-signed", "--out", name)
+        user.succeed(show.binary, "tls", "self-signed", "--name", "localhost", "--out", name)
     emma = show.spawn([program], log=show.dir / f"{program.name}.log")
     wait("the program leads", lambda: ask("put", "greeting", "hello", "--consistent", "--json"))
     mib = anonymous_mib(emma.pid)
@@ -63,7 +63,7 @@ def story(show, program):
     cluster = show.cluster(tag=program.name)
     ann, _ = (cluster.start("--data-dir", name, role="manager") for name in ("ann", "bo"))
     cluster.wait("both know a leader", cluster.leader, user.PATIENCE_S)
-    wait("three vote", lambda: len(ann.get("/v1/leader")["voters"]) == 3)
+    wait("both vote", lambda: [it["part"] for it in ann.get("/v1/managers")["managers"]].count("voter") == 2)
     for place in [f"--endpoints={EMMA}", "--cacert=tls/ca.pem"], [f"--endpoints={ann.client}"]:
         user.succeed("etcdctl", *place, "snapshot", "save", "snapshot")
         show.must(b"greeting" in pathlib.Path("snapshot").read_bytes(), f"etcdctl {place[0]} saves a snapshot")
