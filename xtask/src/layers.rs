@@ -26,7 +26,7 @@ const CRATES: &[(&str, &[&str])] = &[
         "dui-node",
         &["dui-core", "dui-kv", "dui-managers", "dui-raft", "dui-disk"],
     ),
-    ("dui-sim", &["dui-core", "dui-managers"]),
+    ("dui-sim", &["dui-core", "dui-kv", "dui-managers"]),
     (
         "dui-groups",
         &[

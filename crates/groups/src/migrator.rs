@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use dui_kv::roster::Patch;
 use dui_kv::{Adoption, AuthChange, Entry, KeyValue, User};
 use dui_managers::version::ClusterVersion;
 
@@ -29,7 +30,15 @@ pub(crate) async fn work(world: Arc<World>) {
             ..KeyValue::default()
         }));
         let user = User::new(format!("user {revision}"), None);
-        let (change, needed) = match world.below(2) {
+        let (change, needed) = match world.below(3) {
+            1 => (
+                Patch {
+                    revision: 1,
+                    ..Patch::default()
+                }
+                .to_change(),
+                ClusterVersion::ROSTER,
+            ),
             0 => (adoption.into_change(), ClusterVersion::ADOPTION),
             _ => (AuthChange::AddUser(user).to_change(), ClusterVersion::USERS),
         };

@@ -25,6 +25,8 @@ mod query;
 mod record;
 mod request;
 mod response;
+#[doc(hidden)]
+pub mod roster;
 mod sequence;
 mod store;
 mod txn;

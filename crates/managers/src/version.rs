@@ -24,8 +24,22 @@ impl ClusterVersion {
     pub const ADOPTION: Self = Self(4);
     /// The store has [users and roles](dui_kv::Auth), and every manager enforces them.
     pub const USERS: Self = Self(5);
+    /// The store has tokens, invitations and hosts.
+    #[doc(hidden)]
+    pub const ROSTER: Self = Self(6);
     /// The newest version that this build knows.
-    pub const NEWEST: Self = Self::USERS;
+    pub const NEWEST: Self = Self::ROSTER;
+
+    /// The version that a state must name to hold this store.
+    pub(crate) fn of_store(kv: &dui_kv::Store) -> Option<Self> {
+        let parts = [
+            (Self::ROSTER, kv.roster().is_used()),
+            (Self::USERS, kv.auth().is_used()),
+        ];
+        parts
+            .into_iter()
+            .find_map(|(version, is_used)| is_used.then_some(version))
+    }
 }
 
 impl fmt::Display for ClusterVersion {
@@ -45,6 +59,10 @@ impl Command {
             Command::Kv(command) if command.change.iter().any(|it| it.is_adoption()) => {
                 (ClusterVersion::ADOPTION, "migration with revisions")
             }
+            Command::Kv(command) if command.change.iter().any(|it| it.is_roster()) => (
+                ClusterVersion::ROSTER,
+                "tokens and invitations in the cluster",
+            ),
             Command::Kv(command) if command.change.iter().any(|it| it.is_auth()) => {
                 (ClusterVersion::USERS, "users and roles")
             }

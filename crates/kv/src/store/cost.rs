@@ -25,6 +25,7 @@ impl Store {
                 put.value.len() / ADOPTED_BYTES + self.versions.history_len()
             }
             Change::Put(put) => self.cost_of_put(put),
+            Change::Delete(_) if change.is_roster() => self.roster.rows(),
             Change::Delete(_) if change.is_auth() => self.auth.bytes() / ADOPTED_BYTES,
             Change::Delete(delete) => self.cost_of_delete(delete),
             Change::Txn(request) => {

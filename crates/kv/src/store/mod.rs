@@ -28,6 +28,7 @@ use crate::request::{
     AlarmMember, Change, Command, LeaseIds, Once, PutRequest, RangeRequest, Settings, TxnRequest,
 };
 use crate::response::{Body, Response};
+use crate::roster::Roster;
 use crate::sequence::Sequence;
 use crate::txn;
 use crate::versions::{AllVersions, Changes, KvHash, Versions};
@@ -69,6 +70,7 @@ pub struct Store {
     /// Pairs of a timestamp in ms and the revision at that time.
     marks: Sequence<(u64, i64)>,
     auth: Arc<Auth>,
+    roster: Arc<Roster>,
 }
 
 /// A lease, and how much time it has left.
@@ -327,6 +329,10 @@ impl Store {
                 self.admit(item_bytes(put) as u64)?;
                 txn::check_put(&self.versions, &self.leases, put)?;
                 return Ok(txn::put(&mut self.versions, put));
+            }
+            Change::Delete(encoded) if change.is_roster() => {
+                self.patch_roster(&encoded.range_end)?;
+                Body::Done
             }
             Change::Delete(encoded) if change.is_auth() => {
                 self.administer(&encoded.range_end)?;

@@ -5,11 +5,14 @@
 
 use std::sync::Arc;
 
+use prost::Message;
+
 use super::Store;
 use crate::auth::{Auth, AuthChange, KeySet, Level, Rights};
 use crate::error::Error;
 use crate::keys::Keys;
 use crate::request::{Change, DeleteRangeRequest, Operation, PutRequest, TxnRequest};
+use crate::roster::{Patch, Roster};
 
 impl Store {
     /// The users and roles. A change replaces the `Arc`.
@@ -29,6 +32,21 @@ impl Store {
         let change = AuthChange::from_bytes(encoded);
         let changed = change.and_then(|change| self.auth.changed(&change).ok());
         self.auth = changed.ok_or(Error::EmptyKey)?.into();
+        Ok(())
+    }
+
+    /// The tokens, invitations and hosts. A change replaces the `Arc`.
+    #[doc(hidden)]
+    pub fn roster(&self) -> &Arc<Roster> {
+        &self.roster
+    }
+
+    /// Applies [`Patch::to_change`].
+    pub(super) fn patch_roster(&mut self, encoded: &[u8]) -> Result<(), Error> {
+        let patched = Patch::decode(encoded)
+            .ok()
+            .and_then(|it| self.roster.patched(it));
+        self.roster = patched.ok_or(Error::EmptyKey)?.into();
         Ok(())
     }
 

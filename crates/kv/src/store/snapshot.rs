@@ -18,6 +18,7 @@ use crate::auth::{Auth, Stored};
 use crate::leases::{Lease, Leases};
 use crate::record::{Place, Record};
 use crate::request::{AlarmMember, Settings};
+use crate::roster::{Patch, Roster};
 use crate::sequence::Sequence;
 use crate::versions::{Counts, Versions};
 
@@ -106,6 +107,8 @@ struct Head {
     alarms: Vec<AlarmMember>,
     #[prost(message, optional, tag = "10")]
     auth: Option<Stored>,
+    #[prost(message, optional, tag = "11")]
+    roster: Option<Patch>,
 }
 
 impl Store {
@@ -135,6 +138,7 @@ impl Store {
             answers: self.answers.all().len() as u64,
             alarms: self.alarms.iter_from(0).copied().collect(),
             auth: self.auth.stored(),
+            roster: self.roster.stored(),
         }
     }
 }
@@ -287,6 +291,9 @@ impl Loading {
             alarms: head.alarms.into_iter().collect(),
             marks: head.marks_ms.into_iter().zip(head.marks).collect(),
             auth: head.auth.map(Auth::restored).unwrap_or_default().into(),
+            roster: Roster::default()
+                .with(head.roster.unwrap_or_default())
+                .into(),
         })
     }
 }

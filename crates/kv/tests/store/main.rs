@@ -8,6 +8,7 @@ mod auth;
 mod encoding;
 mod model;
 mod once;
+mod roster;
 mod rules;
 mod steps;
 mod watches;

@@ -213,7 +213,7 @@ impl State {
     pub fn of_entries(kv: dui_kv::Store) -> State {
         State {
             decision: Some(Decision::Created),
-            version: kv.auth().is_used().then_some(ClusterVersion::USERS),
+            version: ClusterVersion::of_store(&kv),
             kv,
             ..State::default()
         }

@@ -1,0 +1,17 @@
+//! Roster: who may use a cluster and who may be part of it: tokens, invitations and hosts.
+//!
+//! It is a part of the [`Store`](crate::Store), so it is replicated and in every backup. It has
+//! hashes, and no secret. The leader turns an [`Edit`] into a [`Patch`], and all managers only
+//! apply patches. So a change of the rules needs no new cluster version.
+
+mod renewal;
+mod rotation;
+mod rows;
+mod rules;
+mod state;
+
+pub use renewal::{Renewal, Sight};
+pub use rotation::{PATIENCE, Rotation, keys_at};
+pub use rows::{Bulletin, Host, Invitation, Patch, Standing, Token};
+pub use rules::{Edit, Refused, Target, Visit, World};
+pub use state::Roster;

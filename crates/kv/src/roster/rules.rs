@@ -1,0 +1,353 @@
+//! Rules: how the leader decides on a change of the roster. An edit that comes twice acts once.
+
+use prost::{Message, Oneof};
+
+use super::rotation::Rotation;
+use super::rows::{Host, Invitation, Patch, Standing, Token};
+use super::state::Roster;
+
+const TOKENS_MAX: usize = 1_000;
+const TOKEN_BYTES_MAX: usize = 1 << 20;
+const INVITATIONS_MAX: usize = 10_000;
+const HOSTS_MAX: usize = 20_000;
+/// The shortest beginning of an id that stands for it.
+const ID_CHARS_MIN: usize = 4;
+/// With this many bytes, a name has room for the beginning of an id.
+const STEM_BYTES_MAX: usize = 48;
+
+#[derive(Clone, PartialEq, Eq, Oneof)]
+pub enum Edit {
+    /// Its `created_ms` is 0, and its `expires_ms` counts from now. So only one clock matters.
+    #[prost(message, tag = "1")]
+    AddToken(Token),
+    #[prost(string, tag = "2")]
+    RevokeToken(String),
+    /// The times are as for a token.
+    #[prost(message, tag = "3")]
+    Invite(Invitation),
+    #[prost(string, tag = "4")]
+    RevokeInvitation(String),
+    #[prost(message, tag = "5")]
+    Visit(Box<Visit>),
+    #[prost(message, tag = "6")]
+    Expel(Target),
+    /// Ends this step of the rotation.
+    #[prost(uint64, tag = "7")]
+    Advance(u64),
+}
+
+/// A host asks for its keys. A manager has verified its secret, and its invitation or its seal.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Visit {
+    #[prost(string, tag = "1")]
+    pub authority: String,
+    /// The id and the invitation, and what the host says about itself.
+    #[prost(message, required, tag = "2")]
+    pub host: Host,
+    #[prost(message, optional, tag = "3")]
+    pub standing: Option<Standing>,
+    /// Whether nobody has chosen the name, so that it yields to that of another host.
+    #[prost(bool, tag = "4")]
+    pub may_rename: bool,
+}
+
+/// The host that an operator means.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Target {
+    /// A name, or the beginning of the id of a host.
+    #[prost(string, tag = "1")]
+    pub text: String,
+    /// The member that the text names, if any.
+    #[prost(string, tag = "2")]
+    pub node: String,
+}
+
+/// What the leader knows besides the roster.
+pub struct World<'a> {
+    pub now_ms: u64,
+    /// Whether the node with this id is a live member.
+    pub is_live: &'a dyn Fn(&str) -> bool,
+}
+
+/// Why an edit has changed nothing.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Refused {
+    /// An error code of the API.
+    #[prost(string, tag = "1")]
+    pub code: String,
+    #[prost(string, tag = "2")]
+    pub why: String,
+}
+
+impl Refused {
+    pub fn new(code: &str, why: impl Into<String>) -> Self {
+        let (code, why) = (code.into(), why.into());
+        Self { code, why }
+    }
+}
+
+impl Roster {
+    /// The patch that carries out `edit`, or `None` if it is done already.
+    pub fn decide(&self, edit: &Edit, world: &World) -> Result<Option<Patch>, Refused> {
+        let mut patch = Patch::default();
+        match edit {
+            Edit::AddToken(token) => self.add_token(token, world.now_ms, &mut patch)?,
+            Edit::RevokeToken(name) if self.tokens.contains_key(&**name) => {
+                patch.removed_tokens.push(name.clone())
+            }
+            Edit::RevokeToken(_) => {
+                let why = "the cluster has no token with this name: see \"dui token list\". A token of a token file ends when you remove its line";
+                return Err(Refused::new("unknown_token", why));
+            }
+            Edit::Invite(invitation) => self.invite(invitation, world.now_ms, &mut patch)?,
+            Edit::RevokeInvitation(id) if self.invitations.contains_key(&**id) => {
+                self.revoke(id, &mut patch)
+            }
+            Edit::RevokeInvitation(_) => {
+                let why = "there is no invitation with this id: see \"dui invite list\"";
+                return Err(Refused::new("unknown_invitation", why));
+            }
+            Edit::Visit(visit) if visit.authority == self.authority => {
+                self.visit(visit, world, &mut patch)?
+            }
+            Edit::Visit(visit) => {
+                patch.authority = Some(visit.authority.clone());
+                patch.rotation = Some(Rotation::default());
+                Self::default().visit(visit, world, &mut patch)?;
+            }
+            Edit::Expel(target) => {
+                for host in self.named(target, world)? {
+                    self.expel(&host.id, &mut patch);
+                }
+            }
+            Edit::Advance(step)
+                if *step == self.rotation.step && self.rotation.steps_left() > 0 =>
+            {
+                let step = step + 1;
+                patch.rotation = Some(Rotation {
+                    step,
+                    ..self.rotation
+                });
+            }
+            Edit::Advance(_) => {}
+        }
+        let revision = self.revision + 1;
+        Ok((patch != Patch::default()).then_some(Patch { revision, ..patch }))
+    }
+
+    /// The rows of one host. It has several if its directory was wiped, and it has joined again.
+    pub fn named(
+        &self,
+        Target { text, node }: &Target,
+        world: &World,
+    ) -> Result<Vec<&Host>, Refused> {
+        if self.authority.is_empty() {
+            let why = "this cluster was not made by \"dui init\", so its keys are in your files: run \"dui forget\", and change the cluster key as \"dui keys --help\" says";
+            return Err(Refused::new("own_files", why));
+        }
+        let ways: [&dyn Fn(&Host) -> bool; 3] = [
+            &|it| it.name == *text,
+            &|it| !node.is_empty() && it.node == *node,
+            &|it| {
+                text.len() >= ID_CHARS_MIN && (it.id.starts_with(text) || it.node.starts_with(text))
+            },
+        ];
+        for is_meant in ways {
+            let all = self
+                .hosts
+                .values()
+                .map(|it| &**it)
+                .filter(|it| is_meant(it));
+            let (gone, found): (Vec<_>, Vec<_>) = all.partition(|it| self.is_expelled(&it.id));
+            let live = found.iter().filter(|it| (world.is_live)(&it.node)).count();
+            match found.first() {
+                None if gone.is_empty() => {}
+                None => return Ok(gone),
+                Some(first) if live < 2 && found.iter().all(|it| it.ip == first.ip) => {
+                    return Ok(found);
+                }
+                Some(_) => {
+                    let some = found
+                        .iter()
+                        .take(8)
+                        .map(|it| format!("{} at {}", it.id, it.ip));
+                    let some = some.collect::<Vec<_>>().join(", ");
+                    let why = format!("{} hosts match: pass the id of one: {some}", found.len());
+                    return Err(Refused::new("ambiguous_name", why));
+                }
+            }
+        }
+        let why = "no host has joined with this name or id. If it is a member, it runs with the key of another host: expel that one";
+        Err(Refused::new("unknown_member", why))
+    }
+
+    fn add_token(&self, new: &Token, now_ms: u64, patch: &mut Patch) -> Result<(), Refused> {
+        let (valid, expired): (Vec<_>, Vec<_>) =
+            self.tokens.values().partition(|it| it.is_valid(now_ms));
+        if let Some(old) = valid.iter().find(|it| it.name == new.name) {
+            let why = "a token has this name: choose another, or revoke that token first";
+            return (old.line == new.line)
+                .then_some(())
+                .ok_or(Refused::new("token_exists", why));
+        }
+        let bytes: usize = valid.iter().map(|it| it.line.len()).sum();
+        if valid.len() >= TOKENS_MAX || bytes + new.line.len() > TOKEN_BYTES_MAX {
+            let why = format!(
+                "a cluster has at most {TOKENS_MAX} tokens, of 1 MiB together: revoke some"
+            );
+            return Err(Refused::new("roster_full", why));
+        }
+        patch
+            .removed_tokens
+            .extend(expired.iter().map(|it| it.name.clone()));
+        patch.tokens.push(Token {
+            created_ms: now_ms,
+            expires_ms: new.expires_ms.map(|life| now_ms.saturating_add(life)),
+            ..new.clone()
+        });
+        Ok(())
+    }
+
+    fn invite(&self, new: &Invitation, now_ms: u64, patch: &mut Patch) -> Result<(), Refused> {
+        if self.invitations.contains_key(&*new.id) {
+            return Ok(());
+        }
+        let of_managers = || {
+            self.bulletin()
+                .managers
+                .iter()
+                .flat_map(|it| it.tls_names.iter().chain([&it.ip]))
+        };
+        if !new.is_manager
+            && let Some(name) = of_managers().find(|it| new.tls_names.contains(it))
+        {
+            let why = format!("{name} is in the certificate of a manager, so no worker gets it");
+            return Err(Refused::new("bad_parameter", why));
+        }
+        // An invitation that has ended stays while there is room, to tell a late host why.
+        if self.invitations.len() >= INVITATIONS_MAX {
+            let ended = self.invitations().filter(|it| it.flaw(now_ms).is_some());
+            let oldest = ended.min_by_key(|it| it.created_ms).ok_or_else(|| {
+                let why = format!(
+                    "a cluster has at most {INVITATIONS_MAX} open invitations: revoke some"
+                );
+                Refused::new("roster_full", why)
+            })?;
+            patch.removed_invitations.push(oldest.id.clone());
+        }
+        patch.invitations.push(Invitation {
+            created_ms: now_ms,
+            expires_ms: now_ms.saturating_add(new.expires_ms),
+            ..new.clone()
+        });
+        Ok(())
+    }
+
+    fn revoke(&self, id: &str, patch: &mut Patch) {
+        let open = self.invitations.get(id).filter(|it| !it.is_revoked);
+        patch.invitations.extend(open.map(|it| Invitation {
+            is_revoked: true,
+            ..Invitation::clone(it)
+        }));
+    }
+
+    fn expel(&self, id: &str, patch: &mut Patch) {
+        if !self.is_expelled(id) {
+            patch.expelled.push(id.into());
+            patch.rotation = Some(patch.rotation.unwrap_or(self.rotation).begun());
+            self.revoke(self.host(id).map_or("", |it| &it.invitation), patch);
+        }
+    }
+
+    fn visit(&self, visit: &Visit, world: &World, patch: &mut Patch) -> Result<(), Refused> {
+        let said = &visit.host;
+        if self.is_expelled(&said.id) {
+            let why = "this host was expelled from its cluster: to join again, it needs an empty data directory and a new invitation";
+            return Err(Refused::new("expelled", why));
+        }
+        let known = self.host(&said.id);
+        let mut host = match known.or(visit.standing.as_ref().map(|it| &it.host)) {
+            Some(host) => host.clone(),
+            None => self.admit(visit, world.now_ms, patch)?,
+        };
+        if let Some(standing) = &visit.standing {
+            self.catch_up(standing, patch);
+        }
+        // Expelling a host forgets its node, so it must not claim that of another.
+        if host.node != said.node
+            && !said.node.is_empty()
+            && self.hosts().all(|it| it.node != said.node)
+        {
+            host.node.clone_from(&said.node);
+        }
+        host.ip.clone_from(&said.ip);
+        (host.client_port, host.peer_port) = (said.client_port, said.peer_port);
+        if host.is_manager {
+            host.tls_names.extend(said.tls_names.iter().cloned());
+            host.tls_names.sort();
+            host.tls_names.dedup();
+        }
+        if known.is_none() && self.hosts.len() >= HOSTS_MAX {
+            patch.removed_hosts.push(self.spare_row(world)?);
+        }
+        if known != Some(&host) {
+            patch.hosts.push(host);
+        }
+        Ok(())
+    }
+
+    fn admit(&self, visit: &Visit, now_ms: u64, patch: &mut Patch) -> Result<Host, Refused> {
+        let said = &visit.host;
+        let refused = |flaw| {
+            let why =
+                format!("the invitation {flaw}: run \"dui invite\" on a manager for a new line");
+            Refused::new("bad_invitation", why)
+        };
+        let invitation = self.invitations.get(&*said.invitation);
+        let invitation = invitation.ok_or_else(|| refused("is no longer known"))?;
+        if let Some(flaw) = invitation.flaw(now_ms) {
+            return Err(refused(flaw));
+        }
+        patch.invitations.push(Invitation {
+            uses: invitation.uses.saturating_add(1),
+            ..Invitation::clone(invitation)
+        });
+        let mut name = said.name.clone();
+        if visit.may_rename && self.hosts().any(|it| it.name == name) {
+            name.truncate(name.floor_char_boundary(STEM_BYTES_MAX));
+            name = format!("{name}-{:.6}", said.id);
+        }
+        Ok(Host {
+            id: said.id.clone(),
+            name,
+            is_manager: invitation.is_manager,
+            invitation: invitation.id.clone(),
+            joined_ms: now_ms,
+            tls_names: invitation.tls_names.clone(),
+            ..Host::default()
+        })
+    }
+
+    /// Takes over what a host has seen and this roster has not, because it is from a backup.
+    fn catch_up(&self, standing: &Standing, patch: &mut Patch) {
+        if standing.step > self.rotation.step {
+            // A host that was expelled since the restore may have the keys of that step too.
+            let step = standing.step;
+            patch.rotation = Some(Rotation { step, goal: step }.begun());
+        }
+        for id in &standing.expelled {
+            self.expel(id, patch);
+        }
+    }
+
+    /// The row that a full roster gives up. If its host returns, the seal lets it in.
+    fn spare_row(&self, world: &World) -> Result<String, Refused> {
+        let gone = self
+            .hosts
+            .values()
+            .filter(|it| !it.is_manager && !(world.is_live)(&it.node));
+        let why = format!("a cluster has at most {HOSTS_MAX} live hosts");
+        let oldest = gone.min_by_key(|it| it.joined_ms).map(|it| it.id.clone());
+        oldest.ok_or(Refused::new("roster_full", why))
+    }
+}

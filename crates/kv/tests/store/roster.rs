@@ -1,0 +1,253 @@
+//! Roster: the rules for tokens, invitations and hosts.
+
+use dui_kv::roster::{
+    Edit, Host, Invitation, Patch, Standing, Target, Token, Visit, World, keys_at,
+};
+use dui_kv::{Command, Loading, Store};
+
+#[derive(Clone, Default)]
+struct Leader {
+    store: Store,
+    now_ms: u64,
+}
+
+fn host(id: &str) -> Host {
+    Host {
+        id: id.into(),
+        name: id.into(),
+        ip: id.into(),
+        ..Host::default()
+    }
+}
+
+impl Leader {
+    fn founded() -> Self {
+        let (mut leader, host) = (
+            Self::default(),
+            Host {
+                is_manager: true,
+                ..host("first")
+            },
+        );
+        leader
+            .returns(&Standing {
+                host,
+                ..Standing::default()
+            })
+            .unwrap();
+        leader.invite("any", None);
+        leader
+    }
+
+    fn apply(&mut self, patch: &Patch) -> bool {
+        self.store
+            .apply(&Command {
+                now_ms: 0,
+                change: Some(patch.to_change()),
+            })
+            .is_ok()
+    }
+
+    /// Also checks that a snapshot has the whole roster.
+    fn edit(&mut self, edit: Edit) -> Result<(), String> {
+        let decided = self.store.roster().decide(
+            &edit,
+            &World {
+                now_ms: self.now_ms,
+                is_live: &|_| false,
+            },
+        );
+        if let Some(patch) = decided.map_err(|it| format!("{}: {}", it.code, it.why))? {
+            assert!(self.apply(&patch) && !self.apply(&patch));
+        }
+        let mut loading = Loading::default();
+        self.store
+            .snapshot()
+            .for_each(|part| loading.read(&part).unwrap());
+        assert_eq!(loading.finish().unwrap().roster(), self.store.roster());
+        Ok(())
+    }
+
+    fn invite(&mut self, id: &str, uses_max: Option<u32>) {
+        self.edit(Edit::Invite(Invitation {
+            id: id.into(),
+            expires_ms: 100,
+            uses_max,
+            ..Invitation::default()
+        }))
+        .unwrap();
+    }
+
+    fn visit(&mut self, host: Host, standing: Option<Standing>) -> Result<Standing, String> {
+        let id = host.id.clone();
+        self.edit(Edit::Visit(Box::new(Visit {
+            authority: "ours".into(),
+            host,
+            standing,
+            may_rename: false,
+        })))?;
+        Ok(self.store.roster().standing(&id).unwrap())
+    }
+
+    fn joins(&mut self, host: Host, invitation: &str) -> Result<Standing, String> {
+        self.visit(
+            Host {
+                invitation: invitation.into(),
+                ..host
+            },
+            None,
+        )
+    }
+
+    fn returns(&mut self, standing: &Standing) -> Result<Standing, String> {
+        self.visit(standing.host.clone(), Some(standing.clone()))
+    }
+
+    fn expel(&mut self, text: &str) -> Result<(), String> {
+        self.edit(Edit::Expel(Target {
+            text: text.into(),
+            node: String::new(),
+        }))
+    }
+
+    fn advance(&mut self, steps: u64) {
+        for _ in 0..steps {
+            self.edit(Edit::Advance(self.store.roster().rotation().step))
+                .unwrap();
+        }
+    }
+}
+
+#[track_caller]
+fn refused<T: std::fmt::Debug>(outcome: Result<T, String>, words: &str) {
+    assert!(outcome.as_ref().unwrap_err().contains(words), "{outcome:?}");
+}
+
+#[test]
+fn an_invitation_ends_in_three_ways_but_not_for_a_host_whose_answer_was_lost() {
+    let mut leader = Leader::founded();
+    leader.invite("once", Some(1));
+    let ann = leader.joins(host("ann"), "once");
+    refused(leader.joins(host("bo"), "once"), "used up");
+    leader.now_ms = 100;
+    refused(leader.joins(host("bo"), "any"), "expired");
+    leader.edit(Edit::RevokeInvitation("any".into())).unwrap();
+    refused(leader.joins(host("bo"), "any"), "revoked");
+    assert_eq!(leader.joins(host("ann"), "once").unwrap(), ann.unwrap());
+}
+
+#[test]
+fn a_host_takes_neither_the_node_of_another_nor_a_new_name() {
+    let mut leader = Leader::founded();
+    leader
+        .joins(
+            Host {
+                node: "1".into(),
+                ..host("ann")
+            },
+            "any",
+        )
+        .unwrap();
+    let thief = leader
+        .joins(
+            Host {
+                node: "2".into(),
+                ..host("thief")
+            },
+            "any",
+        )
+        .unwrap();
+    let lie = Host {
+        node: "1".into(),
+        name: "ann".into(),
+        ..thief.host.clone()
+    };
+    assert_eq!(leader.visit(lie, Some(thief.clone())), Ok(thief));
+}
+
+#[test]
+fn a_name_means_all_joins_of_one_host_but_never_two_hosts() {
+    let mut leader = Leader::founded();
+    let [old, wiped, other] = [("old", "a"), ("wiped", "a"), ("other", "b")].map(|(id, ip)| {
+        leader
+            .joins(
+                Host {
+                    name: "web".into(),
+                    ip: ip.into(),
+                    ..host(id)
+                },
+                "any",
+            )
+            .unwrap()
+    });
+    refused(leader.expel("web"), "other at b");
+    leader.expel("other").and(leader.expel("web")).unwrap();
+    for standing in [old, wiped, other] {
+        refused(leader.returns(&standing), "expelled");
+    }
+    refused(leader.joins(host("again"), "any"), "revoked");
+}
+
+#[test]
+fn an_expulsion_at_any_step_ends_with_a_key_that_the_host_never_had() {
+    for steps in 0..=3 {
+        let mut leader = Leader::founded();
+        let [_, thief] = ["ann", "thief"].map(|it| leader.joins(host(it), "any").unwrap());
+        leader.expel("ann").unwrap();
+        leader.advance(steps);
+        let known = keys_at(leader.returns(&thief).unwrap().step);
+        leader.expel("thief").unwrap();
+        leader.advance(9);
+        leader.expel("thief").unwrap();
+        let rotation = leader.store.roster().rotation();
+        assert!(
+            rotation.steps_left() == 0
+                && keys_at(rotation.step).iter().all(|it| !known.contains(it))
+        );
+    }
+}
+
+#[test]
+fn a_roster_from_a_backup_learns_of_later_hosts_and_expulsions() {
+    let mut leader = Leader::founded();
+    let thief = leader.joins(host("thief"), "any").unwrap();
+    let mut restored = leader.clone();
+    let late = leader.joins(host("late"), "any").unwrap();
+    leader.expel("thief").unwrap();
+    leader.advance(3);
+    assert_eq!(
+        restored
+            .returns(&leader.returns(&late).unwrap())
+            .unwrap()
+            .step,
+        3
+    );
+    refused(restored.returns(&thief), "expelled");
+    refused(restored.joins(host("wiped"), "any"), "revoked");
+}
+
+#[test]
+fn tokens_have_one_name_each_and_a_limit_until_they_expire() {
+    let mut leader = Leader::default();
+    let token = |name: &str, line: &str| {
+        Edit::AddToken(Token {
+            name: name.into(),
+            line: line.repeat(600_000),
+            created_ms: 0,
+            expires_ms: Some(50),
+        })
+    };
+    leader
+        .edit(token("ci", "a"))
+        .and(leader.edit(token("ci", "a")))
+        .unwrap();
+    refused(leader.edit(token("ci", "b")), "token_exists");
+    refused(leader.edit(token("cd", "b")), "roster_full");
+    leader.now_ms = 50;
+    leader.edit(token("ci", "b")).unwrap();
+    assert_eq!(
+        leader.store.roster().bulletin().tokens[0].expires_ms,
+        Some(100)
+    );
+    refused(leader.expel("ann"), "own_files");
+}
