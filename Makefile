@@ -10,7 +10,7 @@
 #   make soak   the long tests, for many hours; SOAK=store runs one, SOAK=list names them
 #   make bench  the benchmarks, about 35 minutes; BENCH=members runs one, BENCH=list names them
 #   make results  put the results of the latest runs into bench/results and the documents
-#   make fuzz   throw bytes at the codec, the peer, HTTP, DNS, the files with secrets, log records and etcd's snapshots, FUZZ_SECONDS each (60)
+#   make fuzz   throw bytes at the codec, the peer, HTTP, DNS, secrets and their files, log records and etcd's snapshots, FUZZ_SECONDS each (60)
 #   make dist   all packages, in target/dist; make tarball, make deb and make image build one
 #   make install  the release binary into ~/.cargo/bin
 #   make docs-site  the documents as a site, in target/docs-site
@@ -223,7 +223,7 @@ tarball deb image image-files: static
 
 fuzz:
 	@cargo fuzz --version >/dev/null 2>&1 || cargo install --locked cargo-fuzz
-	@for target in codec peer http authority files readback snapshot dns; do \
+	@for target in codec peer http authority files readback snapshot dns ticket; do \
 		mkdir -p fuzz/corpus/$$target; \
 		RUSTC_BOOTSTRAP=1 cargo fuzz run $$target fuzz/corpus/$$target $$(ls -d fuzz/seeds/$$target 2>/dev/null) -- -max_total_time=$(FUZZ_SECONDS) -timeout=10; \
 	done

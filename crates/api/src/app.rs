@@ -14,7 +14,7 @@ use dui_services::Services;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep_until};
 
-use crate::access::auth::{Failures, Policy, Tokens};
+use crate::access::auth::{Failures, Policy, TOKEN_START, Token, Tokens};
 use crate::access::rates::Rates;
 use crate::access::users::Users;
 use crate::backups::Backups;
@@ -23,6 +23,7 @@ use crate::indexes::Indexes;
 use crate::queries::Taken;
 use crate::requests::Requests;
 use crate::server::tls::Tls;
+use crate::trust::state::{Enrolment, Sources, Trust};
 
 /// The default limit for open event streams. To change the limit, use [`App::with_watchers`]. Each
 /// stream needs a connection and a few kilobytes. A dashboard needs one stream.
@@ -80,6 +81,7 @@ struct Shared {
     /// The certificates and keys of the client port. `None` if the port does not use TLS.
     tls: watch::Sender<Option<Tls>>,
     failures: Failures,
+    trust: Trust,
     users: Users,
     rates: Option<Rates>,
     requests: Requests,
@@ -112,17 +114,14 @@ impl App {
 
     /// Like [`App::new`], but allows at most `watchers_max` open event streams.
     pub fn with_watchers(handle: Handle, settings: Settings, watchers_max: usize) -> Self {
-        let policy = if settings.open {
-            Policy::Everybody
-        } else {
-            Policy::OwnHost
-        };
+        let policy = Sources::default().policy(settings.open);
         let shared = Arc::new(Shared {
             handle,
             settings: Mutex::new(settings),
             policy: watch::Sender::new(policy),
             tls: watch::Sender::default(),
             failures: Failures::default(),
+            trust: Trust::default(),
             users: Users::default(),
             rates: settings.requests_per_second.map(Rates::new),
             requests: Requests::default(),
@@ -254,7 +253,7 @@ impl App {
     /// password. A refusal is not counted, because the name may be that of a user.
     fn login(&self, name: &str, token: &str) -> Login {
         match Doorkeeper::token(&*self.0, token) {
-            _ if !self.demands_tokens() => Login::NotNeeded,
+            _ if !self.demands_tokens() && !token.starts_with(TOKEN_START) => Login::NotNeeded,
             Some(known) if known.name.as_deref() == Some(name) => Login::Accepted,
             _ => Login::Refused,
         }
@@ -282,8 +281,26 @@ impl App {
     /// so all requests are refused. If a client's token is not among the new tokens,
     /// the node closes the event streams of that client.
     pub fn require_tokens(&self, tokens: Option<Tokens>) {
-        let policy = tokens.map_or(Policy::Nobody, |tokens| Policy::Tokens(Arc::new(tokens)));
-        self.0.policy.send_replace(policy);
+        self.change_tokens(|it| (it.has_token_file, it.file_tokens) = (true, tokens));
+    }
+
+    /// Requires tokens, of which `local_token` is for the commands on this host.
+    #[doc(hidden)]
+    pub fn enrol(&self, enrolment: Enrolment, local_token: &str) {
+        let token = Token::local(local_token, enrolment.secrets.is_some());
+        _ = self.0.trust.enrolment.set(enrolment);
+        self.change_tokens(|it| it.local_token = Some(token.into()));
+    }
+
+    pub(crate) fn trust(&self) -> &Trust {
+        &self.0.trust
+    }
+
+    pub(crate) fn change_tokens(&self, change: impl FnOnce(&mut Sources)) {
+        let (is_open, mut sources) = (self.settings().open, self.0.trust.sources());
+        change(&mut sources);
+        self.0.policy.send_replace(sources.policy(is_open));
+        drop(sources);
         self.handle().review_rights();
     }
 
@@ -292,7 +309,19 @@ impl App {
     /// CA that signed the client's certificate.
     pub fn use_tls(&self, tls: Tls) {
         self.handle().set_certificate_expiry(tls.expires_at());
-        self.0.tls.send_replace(Some(tls));
+        self.change_tls(|it| it.file_tls = Some(tls));
+    }
+
+    /// Uses the certificate of the cluster's own authority, unless [`Self::use_tls`] has set one.
+    #[doc(hidden)]
+    pub fn use_issued_tls(&self, tls: Tls) {
+        self.change_tls(|it| it.issued_tls = Some(tls));
+    }
+
+    fn change_tls(&self, change: impl FnOnce(&mut Sources)) {
+        let mut sources = self.0.trust.sources();
+        change(&mut sources);
+        self.0.tls.send_replace(sources.tls());
     }
 
     pub(crate) fn tls(&self) -> Option<Tls> {
@@ -427,10 +456,7 @@ impl Doorkeeper for Shared {
     }
 
     fn token(&self, secret: &str) -> Option<Granted> {
-        match &*self.policy.borrow() {
-            Policy::Tokens(tokens) => Some(tokens.find(secret)?.granted()),
-            _ => None,
-        }
+        Some(self.policy.borrow().find(secret)?.granted())
     }
 
     fn refused(&self, reason: &'static str, client: &Identity) {

@@ -45,6 +45,8 @@ mod routes;
 mod server;
 mod services;
 mod shared;
+#[doc(hidden)]
+pub mod trust;
 mod ui;
 mod watch;
 

@@ -17,7 +17,7 @@ use utoipa::OpenApi;
 use utoipa::openapi::path::{Operation, PathItem};
 
 use crate::access::auth::Role;
-use crate::access::guard::Routes;
+use crate::access::guard::{JOIN, Routes};
 use crate::app::App;
 use crate::consistent::{elections, lease, locks, txn};
 use crate::consul::{agent, catalog, checks};
@@ -39,6 +39,7 @@ use crate::services::list;
 use crate::services::own::{self, REGISTRATION_BYTES_MAX};
 use crate::shared::VALUE_BYTES_MAX;
 use crate::shared::batch::BATCH_BYTES_MAX;
+use crate::trust::{door, routes as access};
 use crate::{consistent, consul, etcd, queries, shared, ui, watch};
 
 /// One operation of the OpenAPI document, and the role that it requires.
@@ -110,6 +111,7 @@ routes! {
         get "/v1/members/{member}" Read members::member;
         get "/v1/members/{member}/why" Read members::why;
         post "/v1/members/{member}/forget" Admin("forget") members::forget;
+        post "/v1/members/{member}/expel" Admin("expel") access::expel;
         post "/v1/leave" Admin("leave") members::leave;
         get "/v1/endpoints" Read endpoints::endpoints, direct;
         get "/v1/timeline" Read timeline::timeline;
@@ -117,6 +119,14 @@ routes! {
         post "/v1/doctor" Admin("doctor") doctor::doctor;
         get "/v1/keys" Read keys::keys, direct;
         get "/v1/rights" Read rights::rights, direct;
+        get "/v1/protection" Read access::protection, direct;
+        get "/v1/rollout" Admin access::rollout, direct;
+        get "/v1/tokens" Admin access::tokens;
+        post "/v1/tokens" Admin("token") access::create_token [|_| access::TOKEN_BYTES_MAX];
+        delete "/v1/tokens/{name}" Admin("token") access::revoke_token;
+        get "/v1/invitations" Admin access::invitations;
+        post "/v1/invitations" Admin("invite") access::invite;
+        delete "/v1/invitations/{id}" Admin("invite") access::revoke_invitation;
 
         get "/v1/leader" Read leader::leader, direct;
         post "/v1/leader" Admin("move") leader::hand_over;
@@ -246,6 +256,7 @@ pub fn client_router(app: App) -> Router {
 pub(crate) fn unguarded(app: App) -> Router {
     client_routes()
         .merge(ui::routes())
+        .route(JOIN, post(door::join))
         // A request without an event name gets the same refusal as a request with an
         // invalid name.
         .route("/v1/events/", post(events::unnamed).fallback(unknown_path))

@@ -4,6 +4,7 @@
 //! arguments of `dui sim` and `dui bench` are in [`crate::sim`] and
 //! [`crate::bench`].
 
+mod access;
 mod address;
 mod consistent;
 mod context;
@@ -28,7 +29,6 @@ use std::path::PathBuf;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
-use dui_api::Role;
 use dui_client::SharedChoice;
 use dui_node::core::ClusterName;
 
@@ -38,6 +38,10 @@ use crate::settings::Flags;
 #[cfg(feature = "measure")]
 use crate::sim::SimArgs;
 use crate::version::version;
+pub(crate) use access::{
+    CreateArgs, ExpelArgs, InviteArgs, InviteCommand, RevokeArgs, ShowArgs, TlsArgs, TlsCommand,
+    TokenArgs, TokenCommand, TokenRights,
+};
 pub(crate) use address::{Address, Ask};
 pub(crate) use consistent::{
     CompactArgs, GrantArgs, HistoryArgs, KeepAliveArgs, LeaseArgs, LeaseCommand, LeasesArgs,
@@ -64,8 +68,8 @@ pub(crate) use watch::WatchArgs;
 /// Turns processes into a cluster.
 ///
 /// Begin with `dui run` in two terminals. The two nodes find each other, and `dui
-/// members` lists them. `dui up` starts three nodes at once. On a network, nodes
-/// also need a cluster key: `dui keys generate`.
+/// members` lists them. `dui up` starts three nodes at once. For a protected
+/// cluster on several hosts, begin with `dui init`.
 #[derive(Debug, Parser)]
 #[command(name = "dui", version = version(), arg_required_else_help = true)]
 pub(crate) struct Cli {
@@ -109,6 +113,23 @@ fn node(typed: Vec<OsString>) -> Option<Cli> {
 pub(crate) enum Command {
     /// Runs a node until it is stopped.
     Run(RunArgs),
+    /// Founds a protected cluster, and runs its first manager.
+    ///
+    /// It makes all keys and a certificate authority, and prints the lines with which other hosts
+    /// join. By default, the node takes the name and the network address of this host. Its data
+    /// directory is /var/lib/dui for root, and otherwise ~/.local/state/dui. The same line restarts it.
+    Init(InitArgs),
+    /// Joins a cluster with a token of "dui init" or "dui invite", and runs a node.
+    ///
+    /// The token decides the role. The defaults are those of "dui init". The same line restarts the
+    /// node, even after the token has expired.
+    Join(JoinArgs),
+    /// Prints a line with which new hosts join.
+    Invite(InviteArgs),
+    /// Shuts a host out for good, and changes the cluster key on all others.
+    ///
+    /// The managers finish this by themselves, so you can interrupt the command, and repeat it.
+    Expel(ExpelArgs),
     /// Starts several nodes on this machine, and shows them live.
     Up(UpArgs),
     /// Shows the state of a node and of its cluster.
@@ -228,6 +249,8 @@ pub(crate) enum Command {
     /// The process of the node continues to run until it is stopped.
     Leave(LeaveArgs),
     /// Removes a member permanently. Its id can never join again.
+    ///
+    /// Its host keeps the keys, and can come back with a new id. To shut it out, see "dui expel".
     Forget(ForgetArgs),
     /// Repairs a cluster after a large loss or a long separation.
     ///
@@ -278,11 +301,11 @@ pub(crate) enum Command {
     /// A context is a name for the addresses of a cluster. Commands send their requests to the
     /// nodes of the current context.
     Context(ContextArgs),
-    /// Makes tokens for the HTTP API.
+    /// Makes, lists and revokes tokens for the HTTP API.
     Token(TokenArgs),
     /// Shows the role and the keys of this client.
     Rights(RightsArgs),
-    /// Makes certificates for the HTTP API, to try TLS out.
+    /// Prints the cluster's CA, or makes certificates to try TLS out.
     Tls(TlsArgs),
     /// Prints a completion script for a shell.
     Completions {
@@ -303,6 +326,37 @@ pub(crate) struct RunArgs {
     pub(crate) flags: Flags,
     #[command(flatten)]
     pub(crate) start: StartArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct InitArgs {
+    /// Begins with the contents of this backup, or snapshot of etcd.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) restore: Option<PathBuf>,
+    /// The file of "dui backup --secrets". With it, the workers and clients of the lost cluster go
+    /// on. Without it, all hosts must join again.
+    #[arg(long, value_name = "FILE", requires = "restore")]
+    pub(crate) secrets: Option<PathBuf>,
+    /// Hands the node to dui.service of the Debian package, with these flags, and ends. Needs root.
+    #[arg(long, conflicts_with_all = ["config", "print_config", "data-dir"])]
+    pub(crate) systemd: bool,
+    #[command(flatten)]
+    pub(crate) run: RunArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct JoinArgs {
+    /// The token, which begins with "dui1.". "-" reads it from stdin.
+    #[arg(env = "DUI_JOIN_TOKEN", hide_env_values = true)]
+    pub(crate) token: Option<String>,
+    /// File with the token.
+    #[arg(long, env = "DUI_JOIN_TOKEN_FILE", value_name = "FILE")]
+    pub(crate) join_token_file: Option<PathBuf>,
+    /// Hands the node to dui.service of the Debian package, with these flags, and ends. Needs root.
+    #[arg(long, conflicts_with_all = ["config", "print_config", "data-dir"])]
+    pub(crate) systemd: bool,
+    #[command(flatten)]
+    pub(crate) run: RunArgs,
 }
 
 /// Arguments of `dui run` that are not settings.
@@ -568,6 +622,10 @@ pub(crate) struct BackupArgs {
     /// Saves nothing, but checks that FILE is a whole backup or snapshot of etcd. Needs no node.
     #[arg(long)]
     pub(crate) verify: bool,
+    /// Saves the secrets of a cluster of "dui init" instead, which no backup has. They never change.
+    /// Run this on the host of a manager.
+    #[arg(long, conflicts_with = "verify")]
+    pub(crate) secrets: bool,
 }
 
 #[derive(Debug, Args)]
@@ -619,72 +677,6 @@ pub(crate) struct DoctorArgs {
     pub(crate) config: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) flags: Flags,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct TokenArgs {
-    #[command(subcommand)]
-    pub(crate) command: TokenCommand,
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum TokenCommand {
-    /// Makes a new token, and a line to add to each node's token file.
-    ///
-    /// The command prints two lines. The first line contains a hash of the token, but not the token
-    /// itself. On every node, add this line to the token file (`dui run --token-file`). The second
-    /// line is the token: give it to the client. To use the token with a dui command, store it in a
-    /// file, and pass that file with --token-file.
-    Generate {
-        /// What the client can do. read: read the state of the cluster. write: also
-        /// change shared entries and publish events. admin: do everything.
-        #[arg(long, value_parser = one_of::<Role>(&Role::ALL.map(Role::as_str)))]
-        role: Role,
-        /// Name of the client. This name appears in the logs of the nodes.
-        #[arg(long)]
-        name: String,
-        /// Limits the token to the keys that begin with this text. Repeat it for more prefixes.
-        #[arg(long)]
-        prefix: Vec<String>,
-        /// Limits the token to this service. Repeat it for more, or combine it with --prefix.
-        #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
-        service: Vec<String>,
-        /// Writes the token to a new file, which only its owner can read. The command then prints
-        /// only the line for the token files of the nodes.
-        #[arg(long, value_name = "FILE")]
-        out: Option<PathBuf>,
-    },
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct TlsArgs {
-    #[command(subcommand)]
-    pub(crate) command: TlsCommand,
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum TlsCommand {
-    /// Makes a certificate authority, a node certificate and a client certificate, valid for a
-    /// year.
-    ///
-    /// The command writes the certificates to new files, which only their owner can read. It also
-    /// prints two example commands that use these files: one for a node, and one for a client. The
-    /// key of the authority is not stored, so nobody can sign more certificates with it. For
-    /// long-term use, get certificates from your own certificate authority.
-    SelfSigned {
-        /// Host name or IP address that clients use to reach the nodes. You can repeat the flag, or
-        /// separate several names by commas. localhost, 127.0.0.1 and ::1 are always included.
-        #[arg(
-            long = "name",
-            value_name = "HOST",
-            required = true,
-            value_delimiter = ','
-        )]
-        names: Vec<String>,
-        /// Directory for the files. It is created if it is missing.
-        #[arg(long, value_name = "DIR", default_value = "dui-tls")]
-        out: PathBuf,
-    },
 }
 
 #[cfg(test)]

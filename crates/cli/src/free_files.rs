@@ -22,7 +22,7 @@ const COMMAND_MIN: usize = 12;
 /// Checks that enough file descriptors are free. Call this before the runtime is created.
 pub(crate) fn check(command: &Command) -> Result<(), Failure> {
     let (what, needed) = match command {
-        Command::Run(_) => {
+        Command::Run(_) | Command::Init(_) | Command::Join(_) => {
             // Ignore the error here. After logging is set up, the node tries to raise the limit
             // again. If that attempt fails, the node logs the error.
             let _ = raise_own_file_limit();

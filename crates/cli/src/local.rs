@@ -7,8 +7,10 @@
 
 use std::collections::BTreeSet;
 use std::fs::read_to_string;
-use std::net::{Ipv4Addr, Ipv6Addr, TcpStream};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::time::Duration;
+
+use dui::host::home::Home;
 
 use crate::stderr;
 use crate::text::Text;
@@ -21,7 +23,34 @@ const ANSWER_MAX: Duration = Duration::from_millis(200);
 
 /// The address of the node that has the default client port.
 pub(crate) fn usual() -> String {
-    address(client_port())
+    address(enrolled_port().unwrap_or_else(client_port))
+}
+
+/// The port of this host's enrolled node, if the default port has no node.
+fn enrolled_port() -> Option<u16> {
+    let home = std::env::var_os("DUI_CLIENT_PORT")
+        .is_none()
+        .then(|| Home::at(None))??;
+    Some(home.address.port()).filter(|it| *it == client_port() || !answers(client_port()))
+}
+
+fn answers(port: u16) -> bool {
+    TcpStream::connect_timeout(&(Ipv4Addr::LOCALHOST, port).into(), ANSWER_MAX).is_ok()
+}
+
+/// The node of `dui init` or `dui join` at this address, if it runs on this host.
+pub(crate) fn home(url: &str) -> Option<Home> {
+    let address = url
+        .rsplit("//")
+        .next()?
+        .trim_end_matches('/')
+        .replace("localhost", "127.0.0.1");
+    Home::at(Some(
+        address
+            .parse()
+            .ok()
+            .filter(|it: &SocketAddr| it.ip().is_loopback())?,
+    ))
 }
 
 /// The address of the health port of the local node.
@@ -57,9 +86,8 @@ fn with_port(given: &str, port: u16) -> String {
 /// The address of a node on this host. If nothing listens on the default port, returns
 /// the address of another local node, and writes a notice to stderr.
 pub(crate) fn any() -> String {
-    let usual = client_port();
-    let place = (Ipv4Addr::LOCALHOST, usual).into();
-    if TcpStream::connect_timeout(&place, ANSWER_MAX).is_err()
+    let usual = enrolled_port().unwrap_or_else(client_port);
+    if !answers(usual)
         && let Some(moved) = others(usual).first()
     {
         let line = format!("dui: no node listens on port {usual}; asking the node at port {moved}");

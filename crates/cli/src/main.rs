@@ -20,6 +20,7 @@ mod completion;
 mod context;
 mod descendants;
 mod doctor;
+mod enrol;
 mod etcd_json;
 mod exec;
 mod failure;
@@ -51,9 +52,12 @@ mod up;
 mod version;
 mod words;
 
+use std::path::PathBuf;
 use std::time::Duration;
 
-use args::{Command, KeysCommand, LeaseCommand, MigrateCommand, TlsCommand, TokenCommand};
+use args::{
+    Command, KeysCommand, LeaseCommand, MigrateCommand, TlsCommand, TokenCommand, TokenRights,
+};
 use dui::files::{keys, managers_key};
 use failure::Failure;
 use text::Text;
@@ -88,7 +92,11 @@ fn end(outcome: Result<u8, Failure>) -> ! {
 
 async fn dispatch(command: Command) -> Result<u8, Failure> {
     match command {
-        Command::Run(args) => return Box::pin(run::run(args)).await,
+        Command::Run(args) => return Box::pin(run::run(args, None)).await,
+        Command::Init(args) => return Box::pin(enrol::init(args)).await,
+        Command::Join(args) => return Box::pin(enrol::join(args)).await,
+        Command::Invite(args) => ask::invite(args).await,
+        Command::Expel(args) => ask::expel(args).await,
         Command::Up(args) => return Box::pin(up::up(args)).await,
         Command::Status(args) => ask::status(args).await,
         Command::Members(args) => while_read(args.watch, ask::members(args)).await,
@@ -146,9 +154,19 @@ async fn dispatch(command: Command) -> Result<u8, Failure> {
             None => ask::keys(&args.ask, args.json).await,
         },
         Command::Context(args) => context::context(args.command),
-        Command::Token(args) => generate_token(args.command),
+        Command::Token(args) => match args.command {
+            TokenCommand::Create(args) => ask::create_token(args).await,
+            TokenCommand::List(args) => ask::tokens(args).await,
+            TokenCommand::Revoke(args) => ask::revoke_token(args).await,
+            TokenCommand::Generate { rights, out } => generate_token(rights, out),
+        },
         Command::Rights(args) => ask::rights(args).await,
-        Command::Tls(args) => self_sign(args.command),
+        Command::Tls(args) => match args.command {
+            TlsCommand::Ca(ask) => ask::ca(&ask).await,
+            TlsCommand::SelfSigned { names, out } => {
+                Ok(screen::Screen::stdout().print(&self_signed::make(&names, &out)?)?)
+            }
+        },
         Command::Completions { shell } => pages::completions(shell),
         Command::Man { dir } => pages::man(dir.as_deref()),
     }?;
@@ -185,20 +203,13 @@ fn generate(command: KeysCommand) -> Result<(), Failure> {
     }
 }
 
-fn self_sign(TlsCommand::SelfSigned { names, out }: TlsCommand) -> Result<(), Failure> {
-    let commands = self_signed::make(&names, &out)?;
-    Ok(screen::Screen::stdout().print(&commands)?)
-}
-
-fn generate_token(
-    TokenCommand::Generate {
+fn generate_token(rights: TokenRights, out: Option<PathBuf>) -> Result<(), Failure> {
+    let TokenRights {
         role,
         name,
         prefix,
         service,
-        out,
-    }: TokenCommand,
-) -> Result<(), Failure> {
+    } = rights;
     let lines = token::generate(role, &name, prefix, service, out.as_deref())?;
     let screen = screen::Screen::stdout();
     screen.write(lines.as_bytes())?;

@@ -4,6 +4,7 @@
 //! commands of the user, and the supervisor. A read can hang, as that of a pipe without a writer.
 //! So files are read in other threads, and the process always reacts to signals.
 
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use clap::CommandFactory;
 use dui::files::managers_key;
 use dui::{ALWAYS, Error, Program, Server};
 use dui_node::FILES_REMEDY;
+use futures_util::future::{LocalBoxFuture, OptionFuture};
 use nix::sys::signal::Signal;
 use tokio::time::timeout;
 
@@ -30,8 +32,11 @@ const START_GRACE: Duration = Duration::from_secs(2);
 /// How long the end waits for the commands of `--handler`.
 const HANDLER_GRACE: Duration = Duration::from_secs(1);
 
-/// Runs a node until it must stop. Returns the exit code.
-pub(crate) async fn run(args: RunArgs) -> Result<u8, Failure> {
+/// Gets the address of the client port. If it fails, the node stops.
+pub(crate) type Then = Box<dyn FnOnce(SocketAddr) -> LocalBoxFuture<'static, Result<(), Failure>>>;
+
+/// Runs a node until it must stop. `then` follows its start. Returns the exit code.
+pub(crate) async fn run(args: RunArgs, then: Option<Then>) -> Result<u8, Failure> {
     let mut signals = Signals::install(Children::Orphans)?;
     stderr::start().map_err(|error| Failure::failed(format!("cannot write a log: {error}")))?;
     if let Some(parent) = args.start.parent {
@@ -54,7 +59,7 @@ pub(crate) async fn run(args: RunArgs) -> Result<u8, Failure> {
     tokio::spawn(give_memory_back());
     let answer = |command| handler::answer_queries(server.node().clone(), command, signals.clone());
     let handler = command.map(answer).map(tokio::spawn);
-    let code = serve(server, signals).await;
+    let code = serve(server, signals, then).await?;
     if let Some(handler) = handler {
         _ = timeout(HANDLER_GRACE, handler).await;
     }
@@ -87,7 +92,8 @@ async fn start(args: RunArgs) -> Result<Option<(Server, Option<String>)>, Failur
 }
 
 /// Returns the exit code. The node logs each of its failures itself.
-async fn serve(server: Server, mut signals: Signals) -> u8 {
+async fn serve(server: Server, mut signals: Signals, then: Option<Then>) -> Result<u8, Failure> {
+    let then = OptionFuture::from(then.map(|it| it(server.client_address())));
     let mut hang_ups = signals.clone();
     let reloads = async {
         loop {
@@ -98,10 +104,11 @@ async fn serve(server: Server, mut signals: Signals) -> u8 {
     tokio::select! {
         () = signals.leave() => {}
         () = reloads => {}
-        why = server.stopped() => return if why == Error::Stopped { FAILED } else { CONFIG },
+        why = server.stopped() => return Ok(if why == Error::Stopped { FAILED } else { CONFIG }),
+        Some(Err(failure)) = then => return Err(failure),
     }
     supervisor::leaving();
-    server.shutdown().await.map_or(FAILED, |()| 0)
+    Ok(server.shutdown().await.map_or(FAILED, |()| 0))
 }
 
 fn prepare_process(loaded: &Loaded) -> Log {

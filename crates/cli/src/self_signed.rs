@@ -10,8 +10,6 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use dui::files::access::create;
 use dui_api::{Role, Token};
 use rcgen::{
@@ -29,8 +27,6 @@ const DAYS: u32 = 365;
 const HERE: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 /// The name in the client's certificate.
 const CLIENT: &str = "client";
-/// The number of characters in a line of a PEM text (RFC 7468, section 2).
-const LINE_CHARS: usize = 64;
 
 /// Creates certificates and keys, and writes them to the directory `out`. Returns example commands
 /// that use these files.
@@ -133,16 +129,7 @@ fn params(name: &str, hosts: Vec<String>) -> Result<CertificateParams, rcgen::Er
 }
 
 fn pem(kind: &str, der: &[u8]) -> Zeroizing<String> {
-    let text = Zeroizing::new(STANDARD.encode(der));
-    let mut pem = Zeroizing::new(format!("-----BEGIN {kind}-----\n"));
-    for (place, c) in text.char_indices() {
-        if place > 0 && place.is_multiple_of(LINE_CHARS) {
-            pem.push('\n');
-        }
-        pem.push(c);
-    }
-    pem.push_str(&format!("\n-----END {kind}-----\n"));
-    pem
+    dui_api::trust::pem(kind, der).into()
 }
 
 #[cfg(test)]

@@ -179,6 +179,29 @@ impl Client {
         self.reconnected()
     }
 
+    /// Accepts only a node whose certificate has `name`, and is signed by an authority that the node
+    /// sends along and that `is_ours` recognises. Dates do not count, so no clock matters.
+    #[cfg(feature = "tls")]
+    #[doc(hidden)]
+    #[must_use]
+    pub fn pinned(
+        mut self,
+        name: &'static str,
+        is_ours: impl Fn(&[u8]) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        self.reach.trust.pin(Arc::new(is_ours));
+        self.reach.server_name = name.try_into().ok();
+        self.reconnected()
+    }
+
+    /// Connects from this address of the host.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_source(mut self, ip: IpAddr) -> Self {
+        self.reach.source = Some(ip);
+        self.reconnected()
+    }
+
     /// Replaces the connection pool, so that later requests use the current connection
     /// settings.
     fn reconnected(mut self) -> Self {
@@ -461,7 +484,11 @@ impl Client {
 
     /// Sends a request to the node at `address`. Returns the response if its status is 2xx. For any
     /// other status, converts the response body to an error.
-    async fn send(&self, call: &Call, address: &str) -> Result<Response<Incoming>, Error> {
+    pub(crate) async fn send(
+        &self,
+        call: &Call,
+        address: &str,
+    ) -> Result<Response<Incoming>, Error> {
         let payload = Payload::Left(call.body.clone().into());
         self.send_with(payload, call, address).await
     }

@@ -48,6 +48,10 @@ pub(crate) struct Reach {
     pub(crate) names: Names,
     #[cfg(feature = "tls")]
     pub(crate) trust: Trust,
+    /// The name that a certificate must have in place of the host in the URL.
+    #[cfg(feature = "tls")]
+    pub(crate) server_name: Option<rustls::pki_types::ServerName<'static>>,
+    pub(crate) source: Option<IpAddr>,
 }
 
 impl Reach {
@@ -73,11 +77,19 @@ impl Reach {
     fn connector(&self) -> Connector {
         let mut connector = HttpConnector::new_with_resolver(self.names.clone());
         connector.set_nodelay(true);
+        connector.set_local_address(self.source);
         connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
         #[cfg(feature = "tls")]
         {
             connector.enforce_http(false);
-            Connector::from((connector, self.trust.config()))
+            match self
+                .server_name
+                .clone()
+                .map(hyper_rustls::FixedServerNameResolver::new)
+            {
+                Some(name) => Connector::new(connector, self.trust.config(), true, Arc::new(name)),
+                None => Connector::from((connector, self.trust.config())),
+            }
         }
         #[cfg(not(feature = "tls"))]
         {

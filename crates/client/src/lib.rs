@@ -18,6 +18,7 @@
 //! With the feature `tls`, a client can use nodes at `https://` addresses; see
 //! `Client::with_ca`.
 
+mod access;
 mod binary;
 mod client;
 mod clock;
@@ -69,6 +70,10 @@ mod view;
 mod watch;
 mod watch_event;
 
+pub use access::{
+    ApiToken, Expulsion, Invitation, InvitationList, JoinedHost, NewInvitation, NewToken,
+    Protection, Rollout, TokenList,
+};
 pub use binary::{Binary, EntryValue, Payload};
 pub use client::{Client, Probe, TIMEOUT};
 pub use consistent::{ConsistentOptions, ReadOptions};

@@ -169,6 +169,13 @@ codes! {
     InstanceTaken = "instance_taken", 409, "The instance belongs to a process or to the settings";
     TooManyInstances = "too_many_instances", 507, "The node has too many instances or checks";
     InstanceNotStored = "instance_not_stored", 507, "The change is made, but not stored yet";
+    BadInvitation = "bad_invitation", 403, "The invitation is not valid";
+    Expelled = "expelled", 403, "The host was expelled";
+    UnknownInvitation = "unknown_invitation", 404, "There is no such invitation";
+    UnknownToken = "unknown_token", 404, "The cluster has no such token";
+    TokenExists = "token_exists", 409, "A token has this name";
+    OwnFiles = "own_files", 409, "The cluster was not made by dui init";
+    RosterFull = "roster_full", 507, "There are too many tokens, invitations or hosts";
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use rustls::version::{TLS12, TLS13};
 use rustls::{AlertDescription, CertificateError, ClientConfig, InvalidMessage, RootCertStore};
 
 use crate::error::Error;
-use crate::verifier::{Verifier, cause};
+use crate::verifier::{Pin, Verifier, cause};
 
 /// The TLS settings of a client. With the default settings, the client trusts no node.
 #[derive(Clone)]
@@ -21,7 +21,7 @@ pub(crate) struct Trust(Arc<ClientConfig>);
 
 impl Default for Trust {
     fn default() -> Self {
-        Self(Arc::new(config(RootCertStore::empty(), Vec::new())))
+        Self(Arc::new(config(RootCertStore::empty(), Vec::new(), None)))
     }
 }
 
@@ -39,10 +39,17 @@ impl Trust {
             let added = roots.add(certificate.clone());
             added.map_err(|why| bad(format!("one of the certificates cannot be read ({why})")))?;
         }
-        let mut config = config(roots, given);
+        self.replace(config(roots, given, None));
+        Ok(())
+    }
+
+    pub(crate) fn pin(&mut self, pin: Pin) {
+        self.replace(config(RootCertStore::empty(), Vec::new(), Some(pin)));
+    }
+
+    fn replace(&mut self, mut config: ClientConfig) {
         config.client_auth_cert_resolver = self.0.client_auth_cert_resolver.clone();
         self.0 = Arc::new(config);
-        Ok(())
     }
 
     /// Sets the client certificate and its key. The client presents the certificate if a node asks
@@ -79,12 +86,17 @@ impl fmt::Debug for Trust {
     deprecated,
     reason = "other providers are large, and ring is here anyway"
 )]
-fn config(roots: RootCertStore, given: Vec<CertificateDer<'static>>) -> ClientConfig {
+fn config(
+    roots: RootCertStore,
+    given: Vec<CertificateDer<'static>>,
+    pin: Option<Pin>,
+) -> ClientConfig {
     let provider = Arc::new(ring::default_provider());
     let verifier = Verifier {
         roots,
         given,
         algorithms: provider.signature_verification_algorithms,
+        pin,
     };
     let builder = ClientConfig::builder_with_provider(provider);
     let builder = builder.with_protocol_versions(&[&TLS13, &TLS12]);
@@ -147,6 +159,7 @@ fn explained(error: &rustls::Error) -> String {
         ) => format!(
             "the node refuses the client's certificate ({alert:?}): pass a valid certificate from an authority that the node trusts (--client-cert, --client-key)"
         ),
+        rustls::Error::General(why) => why.clone(),
         other => other.to_string(),
     }
 }

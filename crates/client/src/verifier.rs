@@ -6,6 +6,9 @@
 //! - The certificate may be marked as that of an authority.
 //! - If it has no subjectAltName, its common name counts as the name of the host.
 
+use std::fmt;
+use std::sync::Arc;
+
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
@@ -16,12 +19,53 @@ use webpki::EndEntityCert;
 
 use crate::subject::common_name;
 
-#[derive(Debug)]
+/// Recognises the certificate of an authority.
+pub(crate) type Pin = Arc<dyn Fn(&[u8]) -> bool + Send + Sync>;
+
 pub(crate) struct Verifier {
+    /// If set, it takes the place of the CA file.
+    pub(crate) pin: Option<Pin>,
     pub(crate) roots: RootCertStore,
     /// The certificates from which `roots` was made.
     pub(crate) given: Vec<CertificateDer<'static>>,
     pub(crate) algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl Verifier {
+    fn verify_pinned(
+        &self,
+        shown: &ParsedCertificate<'_>,
+        authority: Option<&CertificateDer<'_>>,
+        name: &ServerName<'_>,
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        use CertificateError::{ExpiredContext, NotValidYetContext};
+        let refused = |why: &str| Error::General(why.into());
+        let mut roots = RootCertStore::empty();
+        roots.add(
+            authority
+                .ok_or_else(|| refused("this node belongs to another cluster than the token"))?
+                .clone(),
+        )?;
+        let signed = |at| {
+            verify_server_cert_signed_by_trust_anchor(shown, &roots, &[], at, self.algorithms.all)
+        };
+        match signed(now) {
+            Err(Error::InvalidCertificate(
+                ExpiredContext { not_after: at, .. } | NotValidYetContext { not_before: at, .. },
+            )) => signed(at)?,
+            verdict => verdict?,
+        }
+        verify_server_name(shown, name)
+            .map_err(|_| refused("this node is no manager, so it gets no secret"))?;
+        Ok(ServerCertVerified::assertion())
+    }
+}
+
+impl fmt::Debug for Verifier {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Verifier")
+    }
 }
 
 impl ServerCertVerifier for Verifier {
@@ -34,6 +78,10 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let parsed = ParsedCertificate::try_from(shown)?;
+        if let Some(pin) = &self.pin {
+            let authority = between.iter().find(|it| pin(it));
+            return self.verify_pinned(&parsed, authority, host, now);
+        }
         let is_given = self.given.iter().any(|given| given[..] == shown[..]);
         let (roots, all) = (&self.roots, self.algorithms.all);
         match verify_server_cert_signed_by_trust_anchor(&parsed, roots, between, now, all) {

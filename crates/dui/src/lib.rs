@@ -81,6 +81,28 @@
 //! # Ok::<_, Box<dyn std::error::Error>>(())
 //! ```
 //!
+//! # A protected cluster
+//!
+//! The first node makes all keys and a certificate authority. The others need only a token.
+//!
+//! ```
+//! # use std::time::Duration;
+//! # use dui::{Config, Role, Server};
+//! # #[cfg(feature = "http")]
+//! # dui::runtime()?.block_on(async {
+//! # let (one, other) = (tempfile::tempdir()?, tempfile::tempdir()?);
+//! # let [here, there] = [&one, &other].map(|it| Config::new().isolated().data_dir(it.path()));
+//! let first = Server::start(here.init()).await?;
+//! first.ready().await?;
+//! let token = first.invite(Role::Worker, Duration::from_secs(600)).await?;
+//!
+//! // On another host:
+//! let worker = Server::start(there.join_token(&token)).await?;
+//! worker.ready().await?;
+//! # Ok::<_, Box<dyn std::error::Error>>(()) })?;
+//! # Ok::<_, Box<dyn std::error::Error>>(())
+//! ```
+//!
 //! # What is left to your program
 //!
 //! A node touches nothing that belongs to the whole process, so a process can run several.
@@ -117,7 +139,7 @@ pub mod files;
 pub mod reload;
 #[cfg(feature = "http")]
 #[doc(hidden)]
-pub use http::owner;
+pub use http::{host, owner};
 #[doc(hidden)]
 pub use {config::Program, config::allowed, start::ALWAYS};
 

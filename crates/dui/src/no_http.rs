@@ -3,11 +3,35 @@
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
 
-use dui_node::{Handle, HostIp, Node};
+use dui_node::core::ManagersKeys;
+use dui_node::{Handle, HostIp, Location, Node};
 use dui_services::Services;
 
 use crate::config::Config;
 use crate::reload::Reloader;
+
+/// Keys come by HTTP, so no host is enrolled.
+pub(crate) enum Host {}
+
+pub(crate) struct Settled {
+    pub(crate) managers_keys: ManagersKeys,
+}
+
+impl Host {
+    pub(crate) async fn find(config: &mut Config) -> Result<Option<Self>, String> {
+        let config = config.clone();
+        match tokio::task::spawn_blocking(move || config.is_enrolled()).await {
+            Ok(true) => Err(
+                "a data directory of \"dui init\" or \"dui join\" needs the feature http".into(),
+            ),
+            _ => Ok(None),
+        }
+    }
+
+    pub(crate) async fn settle(self, _: &mut Config, _: &Location) -> Result<Settled, String> {
+        match self {}
+    }
+}
 
 pub(crate) struct Opened;
 
@@ -25,11 +49,17 @@ impl Opened {
         Vec::new()
     }
 
-    pub(crate) fn guard(self, config: &Config, node: &Handle, _: &mut Reloader) -> Http {
-        Http {
+    pub(crate) async fn guard(
+        self,
+        config: &Config,
+        _: Option<Settled>,
+        node: &Handle,
+        _: &mut Reloader,
+    ) -> Result<Http, String> {
+        Ok(Http {
             node: node.clone(),
             drain: config.drain,
-        }
+        })
     }
 }
 
@@ -40,6 +70,10 @@ impl Http {
 
     pub(crate) fn dashboard(&self, _: &Config) -> Option<String> {
         None
+    }
+
+    pub(crate) async fn expelled(&self) -> String {
+        std::future::pending().await
     }
 
     pub(crate) fn backup_metrics(&self) -> fn(SystemTime, u64) {

@@ -103,6 +103,19 @@ impl Server {
         published.await.map(drop).map_err(Error::of)
     }
 
+    /// The token of an invitation for [`Config::join_token`](crate::Config::join_token) or `dui join`.
+    /// Any number of hosts can join with it for `ttl`. Only a manager makes one.
+    #[cfg(feature = "http")]
+    pub async fn invite(&self, role: crate::Role, ttl: Duration) -> Result<String, Error> {
+        let mut new = dui_client::NewInvitation::default();
+        (new.role, new.ttl) = (
+            Some(role.as_str().into()),
+            Some(format!("{}ms", ttl.as_millis())),
+        );
+        let made = self.http.app.invite(new).await.map_err(Error::Refused)?;
+        Ok(made.token.unwrap_or_default())
+    }
+
     /// Where the client port listens.
     #[cfg(feature = "http")]
     pub fn client_address(&self) -> SocketAddr {
@@ -130,9 +143,13 @@ impl Server {
         self.reloader.reload().await.map_err(Error::Config)
     }
 
-    /// Waits until the node stops by itself, as when its cluster has forgotten it. Safe to cancel.
+    /// Waits until the node stops by itself, or must stop: its cluster has forgotten or expelled
+    /// it. Safe to cancel.
     pub async fn stopped(&self) -> Error {
-        let fatal = self.node.lock().await.stopped().await;
+        let fatal = tokio::select! {
+            fatal = async { self.node.lock().await.stopped().await } => fatal,
+            reason = self.http.expelled() => return Error::Config(reason),
+        };
         fatal.map_or(Error::Stopped, |it| Error::Config(it.to_string()))
     }
 

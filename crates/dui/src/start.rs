@@ -7,7 +7,7 @@ use dui_node::core::{Keyring, ManagersKeys};
 use dui_node::kv::Limits;
 use dui_node::{Handle, Location, Node, Options, Provider, StartError};
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, OptionFuture};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tracing::field::display;
@@ -32,6 +32,17 @@ impl Server {
     pub async fn start(config: Config) -> Result<Self, Error> {
         boxed(config).await.map_err(Error::Config)
     }
+
+    /// Founds or joins a cluster, but leaves it to another process to run the node.
+    #[doc(hidden)]
+    pub async fn set_up(mut config: Config) -> Result<(), String> {
+        config.check().map_err(|problems| problems.join("\n"))?;
+        if let Some(host) = http::Host::find(&mut config).await? {
+            let location = locate(&config.options(Keyring::default())?).await?;
+            host.settle(&mut config, &location).await?;
+        }
+        Ok(())
+    }
 }
 
 /// A future is compiled in the crate that polls it. With the box, that is not every caller's.
@@ -40,19 +51,26 @@ fn boxed(config: Config) -> BoxFuture<'static, Result<Server, String>> {
     start(config).boxed()
 }
 
-async fn start(config: Config) -> Result<Server, String> {
+async fn start(mut config: Config) -> Result<Server, String> {
     tokio::runtime::Handle::try_current().map_err(|_| StartError::NoRuntime.to_string())?;
     config.check().map_err(|problems| problems.join("\n"))?;
+    let host = http::Host::find(&mut config).await?;
     let (key_file, keys) = Rotation::<Keyring>::open(config.key_file.clone()).await?;
     let (managers_key_file, managers_keys) =
         Rotation::<ManagersKeys>::open(config.managers_key_file.clone()).await?;
-    let options = config.options(keys)?;
-    let location = locate(&options).await?;
+    let location = locate(&config.options(keys.clone())?).await?;
     let http = http::Opened::open(&config, location.bind()).await?;
     let catalog = catalog::Opened::open(&config).await?;
 
+    let host = OptionFuture::from(host.map(|it| it.settle(&mut config, &location)))
+        .await
+        .transpose()?;
+    let managers_keys = host
+        .as_ref()
+        .map_or(managers_keys, |it| it.managers_keys.clone());
+    let options = config.options(keys)?;
     let discovery = describe(&options.discovery);
-    let launch = Node::prepare(location, options, managers_keys).await;
+    let launch = Node::prepare(location, options, managers_keys, host.is_some()).await;
     let launch = launch.map_err(|error| error.to_string())?;
     let handle = launch.handle();
     let mut ports = http.ports();
@@ -63,7 +81,7 @@ async fn start(config: Config) -> Result<Server, String> {
     let mut reloader = Reloader::new(handle.clone());
     key_file.follow(&handle, &mut reloader);
     managers_key_file.follow(&handle, &mut reloader);
-    let http = http.guard(&config, &handle, &mut reloader);
+    let http = http.guard(&config, host, &handle, &mut reloader).await?;
 
     let node = launch.go();
     let own_ports = ports.iter().map(|(_, at)| at.port()).collect();

@@ -31,6 +31,12 @@ impl Etcd {
     pub fn advertise(&self, url: String) {
         let _ = self.urls().advertised.set(url);
     }
+
+    /// The URL of the client port of this node.
+    #[doc(hidden)]
+    pub fn own_url(&self, this: &Member) -> String {
+        client_url(self, this)
+    }
 }
 
 /// The voters, sorted by id.

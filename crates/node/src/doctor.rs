@@ -119,7 +119,7 @@ pub async fn examine_here(options: Options, tcp: &[(&'static str, Port)]) -> Dia
     drop(held);
     let kit = Kit {
         usual_port,
-        ..Kit::of(&options)
+        ..Kit::of(&options, false)
     };
     let examiner = match Node::examiner(options).await {
         Ok(examiner) => examiner,

@@ -1,12 +1,13 @@
 //! Handle: lets a program control a running node and read the node's data.
 
 use std::io;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use dui_core::{
-    Acks, Counters, DiscoveryInfo, Entry, Histogram, Member, NodeId, Now, Peer, SelfInfo,
+    Acks, Counters, DiscoveryInfo, Entry, Histogram, Input, Member, NodeId, Now, Peer, SelfInfo,
     SharedChoice, SharedInfo, StateCounts, UserEvent, Why,
 };
 use tokio::sync::{Mutex, oneshot};
@@ -138,6 +139,24 @@ impl Handle {
     /// [`HandleError::Stopped`].
     pub async fn discovery(&self) -> Result<DiscoveryInfo, HandleError> {
         self.core.ask(|peer, _| peer.discovery()).await
+    }
+
+    /// Looks for members at these addresses now, and no longer at the earlier ones of `provider`.
+    #[doc(hidden)]
+    pub async fn contact(&self, provider: &'static str, addresses: Vec<SocketAddr>) {
+        let told = self.core.ask(move |peer, now| {
+            // An address that stays in the list would keep its long pause.
+            for addresses in [Vec::new(), addresses] {
+                peer.handle(
+                    now,
+                    Input::Candidates {
+                        provider,
+                        addresses,
+                    },
+                );
+            }
+        });
+        _ = told.await;
     }
 
     /// The state of each enabled discovery provider. [`Handle::discovery`] returns what the

@@ -8,6 +8,8 @@ use crate::options::{Options, Provider};
 /// The node options that are needed for network diagnosis.
 #[derive(Debug)]
 pub(crate) struct Kit {
+    /// Whether the node has its keys from the roster.
+    pub(crate) is_enrolled: bool,
     pub(crate) options: Options,
     /// The peer port that other nodes probably use. 0 if it is unknown.
     pub(crate) usual_port: u16,
@@ -18,10 +20,11 @@ pub(crate) struct Kit {
 }
 
 impl Kit {
-    pub(crate) fn of(options: &Options) -> Self {
+    pub(crate) fn of(options: &Options, is_enrolled: bool) -> Self {
         let mut options = options.clone();
         let data_dir = options.data_dir.take();
         Self {
+            is_enrolled,
             usual_port: options.peer_port.number,
             options,
             data_dir,

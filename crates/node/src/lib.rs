@@ -87,6 +87,8 @@ pub use query::{Answer, NoAnswer, QUERY_BYTES_MAX, QUERY_TIME_MAX, Queries, Quer
 pub use resolve::addresses_of;
 pub use shared::{SharedWrite, WriteFailure, WriteResult};
 pub use storage::StorageError;
+#[doc(hidden)]
+pub use storage::small_files::Reserved;
 pub use storage::small_files::SmallFiles;
 pub use timeline::TimelineEvent;
 pub use timings::Timings;

@@ -58,6 +58,13 @@ pub struct Node {
     outcome: Option<Option<Fatal>>,
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum Part {
+    Examiner,
+    Member,
+    Enrolled,
+}
+
 impl Node {
     /// Binds the sockets, loads the data directory, and starts the node's main task. The current
     /// tokio runtime must have time and I/O enabled. When this function returns, the node's sockets
@@ -101,15 +108,17 @@ impl Node {
         options: Options,
         keys: ManagersKeys,
     ) -> Result<Node, StartError> {
-        Ok(Self::prepare(location, options, keys).await?.go())
+        Ok(Self::prepare(location, options, keys, false).await?.go())
     }
 
-    /// Does all of a start that can fail.
+    /// Does all of a start that can fail. A node that `is_enrolled` is in the roster of a cluster, so
+    /// not even on loopback does it create another one unasked.
     #[doc(hidden)]
     pub async fn prepare(
         location: Location,
         options: Options,
         keys: ManagersKeys,
+        is_enrolled: bool,
     ) -> Result<Launch, StartError> {
         keys.fit(options.role, &options.keys)?;
         managers_keys::warn_if_mute(options.role, &keys);
@@ -117,7 +126,12 @@ impl Node {
         if options.clock_ahead_max < CLOCK_AHEAD_MAX_MIN {
             return Err(StartError::ClockAheadMax(options.clock_ahead_max));
         }
-        Self::launch(location, options, keys, true).await
+        let part = if is_enrolled {
+            Part::Enrolled
+        } else {
+            Part::Member
+        };
+        Self::launch(location, options, keys, part).await
     }
 
     /// Starts a node that only examines the network, and joins no cluster. See
@@ -125,7 +139,7 @@ impl Node {
     pub(crate) async fn examiner(options: Options) -> Result<Node, StartError> {
         let location = options.locate().await?;
         Ok(
-            Self::launch(location, options, ManagersKeys::default(), false)
+            Self::launch(location, options, ManagersKeys::default(), Part::Examiner)
                 .await?
                 .go(),
         )
@@ -135,11 +149,12 @@ impl Node {
         location: Location,
         options: Options,
         keys: ManagersKeys,
-        takes_part: bool,
+        part: Part,
     ) -> Result<Launch, StartError> {
         if tokio::runtime::Handle::try_current().is_err() {
             return Err(StartError::NoRuntime);
         }
+        let (takes_part, is_enrolled) = (part != Part::Examiner, part == Part::Enrolled);
         let rules = Rules::of(&options);
         rules.allow(&location)?;
         let manager = options.role == Role::Manager;
@@ -191,13 +206,13 @@ impl Node {
         let shared_syncs = data_dir.as_ref().map(|dir| dir.entries.syncs());
         let progress = data_dir.as_ref().map(|dir| dir.entries.progress());
         let (had_log, expects) = (written.group.is_some(), options.expect.is_some());
-        let (kit, needs) = (Kit::of(&options), Needs::of(&options));
+        let (kit, needs) = (Kit::of(&options, is_enrolled), Needs::of(&options));
         let setup = Setup {
             me: id,
             cluster: options.cluster.clone(),
             manager,
             expect: options.expect,
-            loopback: location.bind().ip().is_loopback(),
+            loopback: location.bind().ip().is_loopback() && !is_enrolled,
             ephemeral: store.is_none(),
             rules: Voting {
                 voters_max: options.voters_max,
@@ -440,6 +455,7 @@ impl Launch {
             tokio::spawn(own_tags::keep(node(), options.tags.clone()));
             if options.role == Role::Manager {
                 tokio::spawn(seek_heirs(node(), self.member.id));
+                tokio::spawn(service::roster::herald(node(), self.member.id));
             }
             tokio::spawn(managers_keys::tell(node()));
             if options.keys.primary().is_some() {

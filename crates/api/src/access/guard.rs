@@ -33,7 +33,7 @@ use dui_node::Consumer;
 use dui_node::service::Error;
 use tower_service::Service;
 
-use crate::access::auth::{Policy, Principal, User};
+use crate::access::auth::{Policy, Principal, TOKEN_START, User};
 use crate::access::sender::peer;
 use crate::access::shown::{Shown, bearer};
 use crate::access::users::{Credential, Remembered};
@@ -44,6 +44,9 @@ use crate::exchange::in_flight::InFlight;
 use crate::exchange::refusal::Refusal;
 use crate::server::connection::Connection;
 use crate::ui;
+
+/// The route for hosts that join. It checks their secrets itself.
+pub(crate) const JOIN: &str = "/join";
 
 /// The routes of a port, together with their *guard*. The guard checks whether each request is
 /// allowed.
@@ -247,6 +250,12 @@ fn admit(
     let checked = check(&app.policy(), call, user, request);
     let client = match checked {
         Ok(client) => client,
+        Err(_) if lacks_tokens(app, Shown::of(call, request)) => {
+            app.trust().outdated.notify_one();
+            let detail =
+                "this node has not got the tokens of its cluster yet: try again in a moment";
+            return Err(Refusal::new(Code::NotReady, detail));
+        }
         Err(refusal) => {
             let name = Shown::of(call, request).certificate.map(|it| &*it.line);
             app.failures().note_with(&refusal, peer(request), name);
@@ -285,6 +294,12 @@ fn admit(
         in_flight,
         has_principal,
     })
+}
+
+/// Whether the client has a token of the cluster, which this node cannot judge yet.
+fn lacks_tokens(app: &App, shown: Shown<'_>) -> bool {
+    shown.token.is_some_and(|it| it.starts_with(TOKEN_START))
+        && app.trust().bulletin.borrow().is_none()
 }
 
 /// Returns the key under which per-client limits count this request. For an authenticated client,
@@ -386,7 +401,10 @@ fn check(
     let client = match client {
         Ok(client) => Some(client),
         Err(refusal) if refusal.status() == StatusCode::UNAUTHORIZED => {
-            let is_open = call.map_or_else(|| ui::is_open(request), Call::is_open);
+            let is_open = call.map_or_else(
+                || ui::is_open(request) || request.uri().path() == JOIN,
+                Call::is_open,
+            );
             is_open.then_some(()).ok_or(refusal)?;
             None
         }

@@ -134,7 +134,7 @@ pub(crate) fn unread(error: service::Error) -> Refusal {
 }
 
 /// The refusal of a write.
-pub(super) fn unwritten(error: service::Error) -> Refusal {
+pub(crate) fn unwritten(error: service::Error) -> Refusal {
     refusal(error, Code::OutcomeUnknown)
 }
 

@@ -42,8 +42,8 @@ use crate::exchange::openapi::{AgreedReads, AgreedWrites, Always, Octets};
 use crate::exchange::refusal::{Refusal, short};
 use crate::exchange::target::{MaybeTarget, Target};
 
-pub(crate) use call::unread;
 use call::{Once, OnceHeader, transact};
+pub(crate) use call::{unread, unwritten};
 use guard::Guard;
 
 type Answer = Result<Response, Refusal>;

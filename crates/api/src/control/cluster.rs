@@ -14,6 +14,7 @@ use crate::exchange::answer::Json;
 use crate::exchange::openapi::Always;
 use crate::exchange::refusal::Refusal;
 use crate::queries::{live, silent};
+use crate::trust::follow::follow;
 
 /// The name of the query with which a node requests the status of other nodes. The name is
 /// reserved, so clients of the API cannot use it.
@@ -59,8 +60,9 @@ pub(crate) async fn cluster(State(app): State<App>) -> Result<Json<ClusterStatus
 
 /// Answers status queries with the status of this node, until this node stops.
 /// `GET /v1/cluster` sends these queries, so you must run this task on each node.
+/// It also keeps the tokens of the cluster in use.
 pub async fn tell_status(app: App) {
-    tokio::join!(answer(&app), openness::serve(&app));
+    tokio::join!(answer(&app), openness::serve(&app), follow(&app));
 }
 
 async fn answer(app: &App) {

@@ -32,6 +32,7 @@ use crate::exchange::extract::{Query, switch};
 use crate::exchange::in_flight::InFlight;
 use crate::exchange::openapi::{Always, Octets};
 use crate::exchange::refusal::Refusal;
+use crate::trust::id_of;
 
 /// The maximum size of a backup in bytes. Real backups are far smaller, because all consistent
 /// entries must fit into memory.
@@ -309,6 +310,13 @@ pub(crate) async fn restore(
         return Err(Refusal::new(Code::BadBackup, detail));
     }
     let mut backup = decoded.map_err(|bad| Refusal::new(Code::BadBackup, bad.to_string()))?;
+    if let Some(enrolment) = app.trust().enrolment.get()
+        && enrolment.has_saved_secrets
+        && id_of(&enrolment.ca) != backup.state.kv().roster().authority()
+    {
+        let detail = "the backup and the secrets are of different clusters: pass the two that belong together";
+        return Err(Refusal::new(Code::BadBackup, detail));
+    }
     if renames {
         // Only the head of a backup has the name. The state has none.
         backup.name = ask(app.handle().this()).await?.cluster;

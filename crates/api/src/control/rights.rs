@@ -28,6 +28,10 @@ pub(crate) async fn rights(
     let (name, rights) = match app.service().rights().await {
         Ok(granted) => (granted.name, granted.rights),
         Err(Error::Denied(AuthError::NoUser | AuthError::Forbidden)) => Default::default(),
+        // Only its own worker knows this token.
+        Err(Error::Denied(_)) if client.has_all_services() => {
+            (client.name().map(Into::into), Default::default())
+        }
         Err(error) => return Err(unread(error)),
     };
     let mut shown = Rights::default();
@@ -36,6 +40,9 @@ pub(crate) async fn rights(
     (shown.read, shown.write) = (ranges(rights.readable()), ranges(rights.writable()));
     // Each node judges services by itself.
     shown.services = client.services().into();
+    shown
+        .services
+        .extend(client.has_all_services().then(|| "*".into()));
     if !shown.services.is_empty() {
         shown.role = client.role().as_str().into();
     }

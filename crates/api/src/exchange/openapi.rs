@@ -35,6 +35,7 @@ use crate::exchange::refusal::PROBLEM_JSON;
         (name = "events", description = "Small messages that are sent to every node"),
         (name = "queries", description = "Requests that are sent to many members at the same time, and the members' answers"),
         (name = "watch", description = "A live stream of changes and events"),
+        (name = "access", description = "Tokens, invitations for new hosts, and shutting a host out"),
         (name = "health", description = "Health probes and metrics, at the health port"),
         (name = "meta", description = "About this API")
     )
@@ -165,6 +166,18 @@ impl IntoResponses for AgreedReads {
         let unavailable = "`no_leader`, `no_answer`, `overloaded`, `leaving`, `stalled`, `stopped`, \
                            `tokens_not_read`; see Retry-After";
         [("410", "`compacted`"), ("503", unavailable)]
+            .map(|(status, codes)| (status.into(), problem(codes).into()))
+            .into()
+    }
+}
+
+/// The errors of routes for tokens, invitations and hosts.
+pub(crate) struct Rostered;
+
+impl IntoResponses for Rostered {
+    fn responses() -> BTreeMap<String, RefOr<Response>> {
+        let unavailable = "`no_leader`, `no_answer`, `not_done`, `overloaded`, `stalled`, `stopped`; see Retry-After";
+        [("503", unavailable), ("504", "`outcome_unknown`")]
             .map(|(status, codes)| (status.into(), problem(codes).into()))
             .into()
     }

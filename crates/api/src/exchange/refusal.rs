@@ -77,7 +77,7 @@ impl Refusal {
             ),
             (
                 Code::WrongToken,
-                "the managers do not know this token: add its line to their token file, or log in again",
+                "the managers do not know this token: use one of \"dui token create\", add its line to their token file, or log in again",
             ),
             (
                 Code::RoleTooLow,

@@ -32,7 +32,8 @@ pub(crate) fn may(client: &Principal, level: Level, name: Option<&str>) -> bool 
     client
         .rights()
         .allow(level, Span::prefix(prefix.as_bytes()).keys())
-        || level <= client.role().into() && name.is_some_and(is_named)
+        || level <= client.role().into()
+            && (name.is_some_and(is_named) || client.has_all_services())
 }
 
 pub(crate) fn check(

@@ -11,7 +11,7 @@ use clap::{Args, ValueHint};
 const HEADING: &str = "Which node to ask";
 
 /// The address of a node, and the files for TLS.
-#[derive(Clone, Debug, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(crate) struct Address {
     /// Address of the client port of the node. You can pass several addresses, separated by commas.
     /// The command uses the first node that answers. An address without a port has the port 7777
@@ -55,7 +55,7 @@ pub(crate) struct Address {
 }
 
 /// The address of a node, and the token for it.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(crate) struct Ask {
     #[command(flatten)]
     pub(crate) address: Address,
@@ -66,4 +66,10 @@ pub(crate) struct Ask {
     /// token itself [env: DUI_TOKEN_FILE].
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     pub(crate) token_file: Option<PathBuf>,
+    /// Logs in as this user. The password comes from --password-file, DUI_PASSWORD or the terminal.
+    #[arg(long, env = "DUI_USER", value_name = "NAME", hide_env_values = true, help_heading = HEADING)]
+    pub(crate) user: Option<String>,
+    /// File with the password of --user.
+    #[arg(long, env = "DUI_PASSWORD_FILE", value_name = "FILE", value_hint = ValueHint::FilePath, help_heading = HEADING)]
+    pub(crate) password_file: Option<OsString>,
 }

@@ -40,8 +40,17 @@ pub(crate) struct ContextAdd {
     /// Name of the context. If a context has this name, it is replaced.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub(crate) name: String,
+    /// The word that "dui token create" prints for this command. It has the addresses, the token
+    /// and the authority. The context is then used at once.
+    #[arg(conflicts_with = "token_file")]
+    pub(crate) token: Option<String>,
     /// Addresses of client ports, separated by commas. Commands use the first node that answers.
-    #[arg(long, value_name = "URL", value_delimiter = ',', required = true)]
+    #[arg(
+        long,
+        value_name = "URL",
+        value_delimiter = ',',
+        required_unless_present = "token"
+    )]
     pub(crate) addr: Vec<String>,
     /// File with the token.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]

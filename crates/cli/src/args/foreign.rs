@@ -9,11 +9,6 @@ use clap::error::{ContextKind, ContextValue};
 /// in dui.
 const COMMANDS: &[(&[&str], &str)] = &[
     (&["agent", "server", "start"], "\"dui run\" starts a node"),
-    (
-        &["join"],
-        "nodes find each other automatically; if that fails, pass the address of another node: \
-         \"dui run --join HOST\"",
-    ),
     (&["monitor"], "\"dui watch\" shows what happens"),
     (&["info"], "\"dui status\" shows the state of a node"),
     (

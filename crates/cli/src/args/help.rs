@@ -6,7 +6,10 @@ use clap::Command;
 
 /// The groups of commands in the help, with their titles.
 const GROUPS: &[(&str, &[&str])] = &[
-    ("Run nodes", &["run", "up", "leave", "health", "sim"]),
+    (
+        "Run nodes",
+        &["run", "init", "join", "up", "leave", "health", "sim"],
+    ),
     (
         "See the cluster",
         &[
@@ -39,12 +42,20 @@ const GROUPS: &[(&str, &[&str])] = &[
     (
         "Operate the cluster",
         &[
-            "doctor", "bench", "keys", "forget", "recover", "backup", "restore",
+            "doctor", "bench", "keys", "forget", "expel", "recover", "backup", "restore",
         ],
     ),
     (
         "Set up programs and hosts",
-        &["context", "token", "rights", "tls", "completions", "man"],
+        &[
+            "invite",
+            "context",
+            "token",
+            "rights",
+            "tls",
+            "completions",
+            "man",
+        ],
     ),
 ];
 
@@ -71,6 +82,30 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         "services",
         &["dui services", "dui services web --healthy --watch"],
     ),
+    (
+        "init",
+        &[
+            "dui init",
+            "dui init --systemd",
+            "dui init --restore dui.backup --secrets dui.secrets",
+        ],
+    ),
+    (
+        "join",
+        &[
+            "dui join dui1.TOKEN",
+            "dui join --join-token-file invitation --systemd",
+        ],
+    ),
+    (
+        "invite",
+        &[
+            "dui invite",
+            "dui invite --role manager --ttl 1h --uses 2",
+            "dui invite list",
+        ],
+    ),
+    ("expel", &["dui expel web-7"]),
     ("up", &["dui up --nodes 5"]),
     ("leave", &["dui leave --wait"]),
     ("health", &["dui health", "dui health --ready"]),
@@ -193,12 +228,17 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     (
         "token",
         &[
+            "dui token create --role write --name shop --prefix shop/",
+            "dui token revoke shop",
             "dui token generate --role read --name grafana --out grafana.token",
             "dui token generate --role write --name shop --prefix shop/",
         ],
     ),
     ("rights", &["dui rights --token-file shop.token"]),
-    ("tls", &["dui tls self-signed --name dui.example"]),
+    (
+        "tls",
+        &["dui tls ca", "dui tls self-signed --name dui.example"],
+    ),
     (
         "completions",
         &["dui completions bash >~/.local/share/bash-completion/completions/dui"],

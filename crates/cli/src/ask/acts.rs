@@ -10,6 +10,7 @@ use crate::args::{ForgetArgs, HealthArgs, LeaveArgs};
 use crate::failure::{FAILED, Failure};
 use crate::local;
 use crate::screen::Screen;
+use crate::stderr;
 use crate::text::Text;
 
 /// Makes the node leave its cluster. Without `--wait`, this function returns as soon as the node
@@ -95,7 +96,13 @@ pub(crate) async fn forget(args: ForgetArgs) -> Result<(), Failure> {
             (name, id) => format!("{name} ({id}) is forgotten"),
         })
     };
-    Screen::stdout().answer(args.json, &member, text)
+    Screen::stdout().answer(args.json, &member, text)?;
+    if !args.json {
+        stderr::write(
+            "Its host keeps the keys, and can return as a new node. \"dui expel\" shuts a host out.\n",
+        );
+    }
+    Ok(())
 }
 
 /// Checks a node at its health port.

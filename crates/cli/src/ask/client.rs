@@ -9,10 +9,12 @@ use std::time::Duration;
 
 use dui::files::access::unreadable;
 use dui::files::text_file;
+use dui_api::trust::{MANAGER_NAME, NODE_NAME, digest};
 use dui_api::{BadTls, Tls};
 use dui_client::{Client, SelfInfo};
 use zeroize::Zeroizing;
 
+use super::login::Login;
 use crate::args::{Address, Ask};
 use crate::context::chosen;
 use crate::failure::Failure;
@@ -30,6 +32,9 @@ struct Target {
     /// The files for TLS.
     at: Address,
     token: Option<Secret>,
+    login: Option<Login>,
+    /// The name that a certificate must have, and the digest of its authority.
+    pin: Option<(&'static str, [u8; 16])>,
 }
 
 impl Target {
@@ -46,6 +51,11 @@ impl Target {
         let token = ask.token_file.as_deref().map(token::of_file);
         let mut token = token.transpose()?;
         let mut at = ask.address.clone();
+        let login = Login::of(ask).filter(|_| token.is_none());
+        let pin = context
+            .as_ref()
+            .and_then(|it| it.authority)
+            .map(|it| (MANAGER_NAME, it));
         if let Some(context) = context {
             addresses = context.addr.iter().map(|it| local::client(it)).collect();
             for (given, kept) in [
@@ -68,6 +78,51 @@ impl Target {
             addresses,
             at,
             token,
+            login,
+            pin,
+        })
+    }
+
+    fn has_secret(&self) -> bool {
+        self.token.is_some() || self.login.is_some()
+    }
+
+    fn client(mut self) -> Result<Client, Failure> {
+        let is_unset = |path: &Option<OsString>| path.as_ref().is_none_or(|it| it.is_empty());
+        if let [address] = &self.addresses[..]
+            && self.pin.is_none()
+            && let Some(home) = local::home(address)
+        {
+            if !self.has_secret() && is_unset(&self.at.client_cert) {
+                self.token = Some(home.token().map_err(Failure::failed)?);
+            }
+            if is_unset(&self.at.ca_file) {
+                (self.addresses, self.pin) = (
+                    vec![format!("https://{}", home.address)],
+                    Some((NODE_NAME, home.pin)),
+                );
+            }
+        }
+        if let Some(login) = &self.login {
+            self.token = Some(login.token(self.anonymous()?)?);
+        }
+        Ok(match &self.token {
+            Some(token) => self.anonymous()?.with_token(token)?,
+            None => self.anonymous()?,
+        })
+    }
+
+    fn anonymous(&self) -> Result<Client, Failure> {
+        let client = Client::of(&self.addresses)?.in_order();
+        // In a static binary, the C library cannot resolve host names. So use our own resolver.
+        let client = client.with_names(|name| async move {
+            let found = dui_node::addresses_of(&name).await;
+            found.map_err(io::Error::other)
+        });
+        let client = with_tls(client, &self.at)?;
+        Ok(match self.pin {
+            Some((name, pin)) => client.pinned(name, move |ca| digest(ca) == pin),
+            None => client,
         })
     }
 }
@@ -82,20 +137,17 @@ fn is_variable(at: &Address) -> bool {
 /// Creates a client for the node addresses that the user has specified. The client uses the first
 /// node that answers.
 pub(crate) fn client(ask: &Ask) -> Result<Client, Failure> {
-    let Target {
-        mut addresses,
-        at,
-        token,
-    } = Target::of(ask)?;
-    if addresses.is_empty() {
-        // If there is a token, use only the default port. Other ports may belong to other programs,
-        // which must not get the token.
-        addresses.push(match token {
-            Some(_) => local::usual(),
-            None => local::any(),
+    let mut target = Target::of(ask)?;
+    if target.addresses.is_empty() {
+        // With a secret, use only the default port. Other ports may belong to other programs, which
+        // must not get it.
+        target.addresses.push(if target.has_secret() {
+            local::usual()
+        } else {
+            local::any()
         });
     }
-    client_at(&addresses, &at, token)
+    target.client()
 }
 
 /// Creates a client that can switch to another node of the same cluster. The client uses the nodes
@@ -103,12 +155,10 @@ pub(crate) fn client(ask: &Ask) -> Result<Client, Failure> {
 /// host.
 pub(super) async fn client_of_any(ask: &Ask) -> Result<Client, Failure> {
     let first = client(ask)?;
-    let Target {
-        addresses,
-        at,
-        token,
-    } = Target::of(ask)?;
-    if !addresses.is_empty() || token.is_some() {
+    let target = Target::of(ask)?;
+    let at = target.at.clone();
+    if !target.addresses.is_empty() || target.has_secret() || local::home(first.address()).is_some()
+    {
         return Ok(first);
     }
     // Ignore the error. If the node does not answer, the caller's next request fails too, and the
@@ -118,6 +168,9 @@ pub(super) async fn client_of_any(ask: &Ask) -> Result<Client, Failure> {
     };
     let mut addresses = vec![first.address().to_owned()];
     for address in local::all() {
+        if local::home(&address).is_some() {
+            continue;
+        }
         let other = client_at(&[&address], &at, None)?.with_timeout(ANSWER_MAX);
         let other = other.this().await;
         let is_other = |other: SelfInfo| other.run != this.run && other.cluster == this.cluster;
@@ -131,22 +184,18 @@ pub(super) async fn client_of_any(ask: &Ask) -> Result<Client, Failure> {
 /// Creates a client for exactly one node. It is for commands that change that particular node, such
 /// as `dui leave`.
 pub(crate) fn client_of_one(ask: &Ask) -> Result<Client, Failure> {
-    let Target {
-        mut addresses,
-        at,
-        token,
-    } = Target::of(ask)?;
-    if addresses.len() > 1 {
+    let mut target = Target::of(ask)?;
+    if target.addresses.len() > 1 {
         return Err(Failure::usage(format!(
             "this command is for one node, and {} addresses are set: pass --addr with the one that \
              you mean",
-            addresses.len()
+            target.addresses.len()
         )));
     }
-    if addresses.is_empty() {
-        addresses.push(local::usual());
+    if target.addresses.is_empty() {
+        target.addresses.push(local::usual());
     }
-    client_at(&addresses, &at, token)
+    target.client()
 }
 
 /// Creates a client for the nodes at these addresses, with this token and these
@@ -156,17 +205,15 @@ pub(crate) fn client_at(
     at: &Address,
     token: Option<Secret>,
 ) -> Result<Client, Failure> {
-    let client = Client::of(addresses)?.in_order();
-    // In a static binary, the C library cannot resolve host names. So use our own resolver.
-    let client = client.with_names(|name| async move {
-        let found = dui_node::addresses_of(&name).await;
-        found.map_err(io::Error::other)
-    });
-    let client = with_tls(client, at)?;
-    Ok(match token {
-        Some(token) => client.with_token(&token)?,
-        None => client,
-    })
+    let addresses = addresses.iter().map(|it| it.as_ref().into()).collect();
+    Target {
+        addresses,
+        at: at.clone(),
+        token,
+        login: None,
+        pin: None,
+    }
+    .client()
 }
 
 /// Returns the addresses that the user has given. An empty `DUI_ADDR` counts as not set.

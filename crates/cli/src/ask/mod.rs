@@ -2,6 +2,7 @@
 //!
 //! Each command prints the answer as a table for people, or as JSON for programs.
 
+mod access;
 mod acts;
 mod client;
 mod cluster;
@@ -9,6 +10,7 @@ mod consistent;
 mod endpoints;
 mod entries;
 mod events;
+mod expel;
 mod export;
 mod follow;
 mod handlers;
@@ -21,6 +23,7 @@ mod known_entries;
 mod leader;
 mod lease;
 mod locks;
+mod login;
 mod managers;
 mod managers_keys;
 mod members;
@@ -41,6 +44,7 @@ mod views;
 mod watch;
 mod why;
 
+pub(crate) use access::{ca, create_token, invite, revoke_token, tokens};
 pub(crate) use acts::{forget, health, leave};
 pub(crate) use client::{client, client_at, client_of_one, given};
 pub(crate) use consistent::compact;
@@ -49,6 +53,7 @@ pub(crate) use endpoints::endpoints;
 pub(crate) use entries::write_options;
 pub(crate) use entries::{delete, get, list, put};
 pub(crate) use events::{event, events};
+pub(crate) use expel::expel;
 pub(crate) use export::export;
 pub(crate) use held::{elect, lock};
 pub(crate) use history::history;

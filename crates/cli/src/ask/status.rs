@@ -2,7 +2,7 @@
 
 use dui_client::{
     Code, DiskUse, HealthCondition, HealthReport, Leader, MemberCounts, MemberState, NodeStatus,
-    ProviderInfo, ProviderState, StoreUse,
+    Protection, ProviderInfo, ProviderState, StoreUse,
 };
 use dui_node::SPARE_BYTES;
 use serde::Serialize;
@@ -23,6 +23,8 @@ struct WithHealth<'a, T> {
     conditions: &'a [HealthCondition],
     store: Option<StoreUse>,
     cluster_version: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    protection: Option<&'a Protection>,
 }
 
 impl<'a, T> WithHealth<'a, T> {
@@ -32,6 +34,7 @@ impl<'a, T> WithHealth<'a, T> {
             conditions: &report.conditions,
             store: report.store,
             cluster_version: report.cluster_version,
+            protection: None,
         }
     }
 }
@@ -57,11 +60,28 @@ pub(crate) async fn status(args: StatusArgs) -> Result<(), Failure> {
         });
     }
     let status = client.status().await?;
-    let text = || picture(&status, &report, screen.layout());
-    screen.answer(args.json, &WithHealth::new(&status, &report), text)
+    let protection = match client.protection().await {
+        Err(error) if error.is(Code::UnknownPath) => None,
+        protection => Some(protection?),
+    };
+    let protection = protection.as_ref();
+    let text = || picture(&status, &report, protection, screen.layout());
+    screen.answer(
+        args.json,
+        &WithHealth {
+            protection,
+            ..WithHealth::new(&status, &report)
+        },
+        text,
+    )
 }
 
-fn picture(status: &NodeStatus, report: &HealthReport, layout: Layout) -> Text {
+fn picture(
+    status: &NodeStatus,
+    report: &HealthReport,
+    protection: Option<&Protection>,
+    layout: Layout,
+) -> Text {
     let mut record = Record::default();
     record.field("cluster", status.cluster.as_str());
     record.field("node", status.name.as_str());
@@ -72,6 +92,11 @@ fn picture(status: &NodeStatus, report: &HealthReport, layout: Layout) -> Text {
     record.field("state", health(status));
     record.field("leader", leader(&status.leader));
     record.field("members", members(status.members));
+    if let Some(it) = protection {
+        record.field("survives", Cell::prose(survives(it)));
+        record.field("dashboard", it.dashboard.as_str());
+        record.field("protected", Cell::prose(protected(it)));
+    }
     let key = status.key.as_deref();
     let key = key.unwrap_or("none: packets are not encrypted");
     record.field("key", Cell::prose(key));
@@ -95,6 +120,44 @@ fn picture(status: &NodeStatus, report: &HealthReport, layout: Layout) -> Text {
         condition(&mut record, found);
     }
     record.render(layout)
+}
+
+fn survives(
+    &Protection {
+        voters, survives, ..
+    }: &Protection,
+) -> String {
+    match survives {
+        None if voters == 0 => "no failure: no manager votes yet".into(),
+        None => format!("no failure: too few of {voters} voting managers are alive"),
+        Some(0) if voters < 3 => "no failure of a manager: that needs three".into(),
+        Some(0) => format!("no further failure among {voters} voting managers"),
+        Some(1) => format!("1 failure among {voters} voting managers"),
+        Some(count) => format!("{count} failures among {voters} voting managers"),
+    }
+}
+
+fn protected(it: &Protection) -> String {
+    let all = [
+        ("cluster key", it.cluster_key),
+        ("managers' key", it.managers_key),
+        ("tokens", it.tokens),
+        ("TLS", it.tls),
+    ];
+    let part = |(start, is_on): (&str, bool)| {
+        let names: Vec<_> = all
+            .iter()
+            .filter(|it| it.1 == is_on)
+            .map(|it| it.0)
+            .collect();
+        (!names.is_empty()).then(|| format!("{start} {}", names.join(", ")))
+    };
+    Vec::from_iter(
+        [("by", true), ("not by", false)]
+            .into_iter()
+            .filter_map(part),
+    )
+    .join("; ")
 }
 
 fn condition(record: &mut Record, found: &HealthCondition) {
@@ -253,7 +316,7 @@ mod tests {
     #[test]
     fn a_status_has_everything_for_a_first_look() {
         assert_eq!(
-            picture(&of_ann(), &HealthReport::default(), pipe(80)).as_str(),
+            picture(&of_ann(), &HealthReport::default(), None, pipe(80)).as_str(),
             "cluster    dui\n\
              node       ann\n\
              id         7f3a7f3a7f3a7f3a7f3a7f3a7f3a7f3a\n\
@@ -277,7 +340,7 @@ mod tests {
             .disk
             .iter_mut()
             .for_each(|it| it.free_bytes = Some(0));
-        let text = picture(&status, &HealthReport::default(), pipe(80));
+        let text = picture(&status, &HealthReport::default(), None, pipe(80));
         let told = "/var/lib/dui, only 0 bytes free: writes can fail\n";
         assert!(text.as_str().ends_with(told), "{text:?}");
     }
@@ -290,7 +353,7 @@ mod tests {
         status.leader.state = LeaderState::Electing;
         status.leader.why = Some("two of three managers are gone".into());
         status.disk = None;
-        let text = picture(&status, &HealthReport::default(), pipe(80));
+        let text = picture(&status, &HealthReport::default(), None, pipe(80));
         for told in [
             "alive, but not ready",
             "nobody (electing): two of three managers are gone",

@@ -5,5 +5,5 @@ mod progress;
 mod restore;
 mod save;
 
-pub(crate) use restore::restore;
+pub(crate) use restore::{restore, restore_at};
 pub(crate) use save::backup;

@@ -3,11 +3,12 @@
 //! This command converts a snapshot to a backup, so a node never parses etcd's files.
 
 use std::io::{self, Cursor, Read, Write};
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use dui::backup::Title;
-use dui_client::{Client, RecoveredCluster};
+use dui_client::{Client, Code, RecoveredCluster};
 use dui_etcd::SnapshotContent;
 use dui_node::consensus::backup::Backup;
 use dui_node::consensus::ids::ClusterId;
@@ -37,16 +38,7 @@ struct Restored {
 /// Runs `dui restore`.
 pub(crate) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let client = client_of_one(&args.ask)?;
-    let file = match input::open(&args.file)? {
-        Input::Backup(file) => file,
-        Input::Snapshot(content, written) => {
-            for caveat in input::caveats(&content) {
-                let warning = Text::line(format!("warning: {caveat}"));
-                let _ = io::stderr().write_all(warning.as_str().as_bytes());
-            }
-            Box::new(as_backup(*content, written, &client).await?)
-        }
-    };
+    let file = open(&args.file, &client).await?;
     let progress = Arc::new(Mutex::new((Title::default(), Bar::new())));
     let file = Watched(file, progress.clone());
     let cluster = match args.rename {
@@ -77,6 +69,28 @@ pub(crate) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
         )),
         _ => Ok(()),
     }
+}
+
+/// For `dui init --restore`.
+pub(crate) async fn restore_at(client: &Client, file: &Path) -> Result<(), Failure> {
+    match client.restore_above(open(file, client).await?, None).await {
+        // An earlier start was killed just after its restore.
+        Err(error) if error.is(Code::HasCluster) => Ok(()),
+        restored => Ok(restored.map(drop)?),
+    }
+}
+
+async fn open(file: &Path, client: &Client) -> Result<Box<dyn Read + Send>, Failure> {
+    Ok(match input::open(file)? {
+        Input::Backup(file) => file,
+        Input::Snapshot(content, written) => {
+            for caveat in input::caveats(&content) {
+                let warning = Text::line(format!("warning: {caveat}"));
+                let _ = io::stderr().write_all(warning.as_str().as_bytes());
+            }
+            Box::new(as_backup(*content, written, client).await?)
+        }
+    })
 }
 
 /// The bytes of a backup for the cluster of `client`'s node.

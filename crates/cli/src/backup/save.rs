@@ -4,6 +4,7 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use dui::backup::Title;
+use dui::files::access::create;
 use dui::files::save::Draft;
 use dui_client::{Client, rfc3339};
 use dui_node::consensus::backup::Loading;
@@ -15,6 +16,7 @@ use crate::args::BackupArgs;
 use crate::ask::client;
 use crate::bar::Bar;
 use crate::failure::Failure;
+use crate::local::home;
 use crate::screen::Screen;
 use crate::signals::{Children, Signals};
 use crate::text::Text;
@@ -26,6 +28,20 @@ pub(crate) async fn backup(args: BackupArgs) -> Result<(), Failure> {
         return Ok(screen.print(&verify(&args.file)?)?);
     }
     let to_stdout = args.file.as_os_str() == "-";
+    if args.secrets {
+        let home = home(client(&args.ask)?.address()).ok_or_else(|| Failure::failed("the secrets never travel to a client: run this on the host of a running manager of \"dui init\" or \"dui join\", without a context"))?;
+        let text = dui::host::saved_secrets(&home.dir).map_err(Failure::failed)?;
+        if to_stdout {
+            return Ok(screen.write(text.as_bytes())?);
+        }
+        // It must not replace a backup, or the secrets of another cluster.
+        create(&args.file, &text).map_err(|why| Failure::failed(why.replace(" for --out", "")))?;
+        let told = format!(
+            "the secrets are in {}. Whoever reads them owns the cluster",
+            args.file.display()
+        );
+        return Ok(screen.print(&Text::line(told))?);
+    }
     if to_stdout && screen.is_a_terminal() {
         let why = "a backup is binary, not text: pipe it, or name a file instead of \"-\"";
         return Err(Failure::usage(why));
@@ -84,7 +100,7 @@ async fn save(client: &Client, path: &Path) -> Result<Text, Failure> {
         )));
     }
     text.push(Text::line(
-        "it has no shared entries (\"dui export\" saves them), keys, tokens or settings",
+        "it has no shared entries (\"dui export\" saves them), keys, token files or settings",
     ));
     Ok(text)
 }

@@ -2,8 +2,11 @@
 
 mod store;
 
+use std::fs;
 use std::path::{Path, PathBuf, absolute};
 
+use dui::files::save::save;
+use dui_api::trust::{Kind, Ticket, id_of};
 use dui_client::Client;
 
 pub(crate) use store::{Context, chosen};
@@ -16,21 +19,32 @@ use crate::screen::Screen;
 use crate::table::{Layout, Table};
 use crate::text::Text;
 
+/// The directory beside the file of contexts in which this command keeps tokens.
+const TOKENS: &str = "context-tokens";
+
 /// Adds, selects, lists or removes contexts.
 pub(crate) fn context(command: ContextCommand) -> Result<(), Failure> {
     let path = place()
         .ok_or_else(|| Failure::usage("there is no home directory: set HOME or XDG_CONFIG_HOME"))?;
     let mut contexts = Contexts::load(&path)?;
     let screen = Screen::stdout();
+    let mut dropped = None;
     let told = match command {
         ContextCommand::List { json: false } => {
             return Ok(screen.print(&table(&contexts, screen.layout()))?);
         }
         ContextCommand::List { json: true } => return Ok(screen.print(&Text::json(&contexts)?)?),
         ContextCommand::Add(added) => {
-            let text = format!("use it with \"dui context use {}\"", added.name);
-            let (name, context) = made(added)?;
-            contexts.contexts.insert(name, context);
+            let is_ready = added.token.is_some();
+            let (name, context) = made(added, &path)?;
+            let mut text = format!("use it with \"dui context use {name}\"");
+            if is_ready {
+                (text, contexts.current) = (
+                    format!("commands ask {}", context.addr.join(", ")),
+                    Some(name.clone()),
+                );
+            }
+            dropped = contexts.contexts.insert(name, context);
             text
         }
         ContextCommand::Use { name: Some(name) } => {
@@ -45,8 +59,12 @@ pub(crate) fn context(command: ContextCommand) -> Result<(), Failure> {
             "commands ask the nodes of this host".into()
         }
         ContextCommand::Remove { name } => {
-            let removed = contexts.contexts.remove(&name);
-            removed.ok_or_else(|| unknown(&name))?;
+            dropped = Some(
+                contexts
+                    .contexts
+                    .remove(&name)
+                    .ok_or_else(|| unknown(&name))?,
+            );
             if contexts.current.as_ref() == Some(&name) {
                 contexts.current = None;
             }
@@ -54,6 +72,15 @@ pub(crate) fn context(command: ContextCommand) -> Result<(), Failure> {
         }
     };
     contexts.store(&path)?;
+    if let Some(file) = dropped.and_then(|it| it.token_file)
+        && file.parent() == Some(&path.with_file_name(TOKENS))
+        && contexts
+            .contexts
+            .values()
+            .all(|it| it.token_file.as_ref() != Some(&file))
+    {
+        _ = fs::remove_file(file);
+    }
     Ok(screen.print(&Text::line(told))?)
 }
 
@@ -64,10 +91,23 @@ pub(crate) fn names() -> Vec<String> {
     contexts.into_keys().collect()
 }
 
-fn made(added: ContextAdd) -> Result<(String, Context), Failure> {
+fn made(mut added: ContextAdd, place: &Path) -> Result<(String, Context), Failure> {
+    let ticket = added.token.as_deref().map(ticket).transpose()?;
+    if let Some(ticket) = ticket.as_ref().filter(|_| added.addr.is_empty()) {
+        added.addr.clone_from(&ticket.addresses);
+    }
     let addr: Vec<_> = added.addr.iter().map(|it| local::client(it)).collect();
     // Create a client only to validate the addresses.
     Client::of(&addr)?;
+    if let Some(ticket) = &ticket {
+        let dir = place.with_file_name(TOKENS);
+        let file = added.token_file.insert(dir.join(id_of(&ticket.secret)));
+        let saved =
+            fs::create_dir_all(dir).and_then(|()| save(file, ticket.api_token().as_bytes()));
+        saved.map_err(|error| {
+            Failure::failed(format!("cannot write {}: {error}", file.display()))
+        })?;
+    }
     let path = |path: Option<PathBuf>| path.map(whole).transpose();
     let context = Context {
         addr,
@@ -75,8 +115,20 @@ fn made(added: ContextAdd) -> Result<(String, Context), Failure> {
         ca_file: path(added.ca_file)?,
         client_cert: path(added.client_cert)?,
         client_key: path(added.client_key)?,
+        authority: ticket.and_then(|it| it.pin),
     };
     Ok((added.name, context))
+}
+
+fn ticket(text: &str) -> Result<Ticket, Failure> {
+    let problem = match text.parse::<Ticket>() {
+        Ok(ticket) if ticket.kind == Kind::Client => return Ok(ticket),
+        Ok(_) => "this token is for \"dui join\"".into(),
+        Err(bad) => bad.to_string(),
+    };
+    Err(Failure::usage(format!(
+        "{problem}: copy the whole line that \"dui token create\" prints"
+    )))
 }
 
 /// Makes a path absolute, so that it is valid in every directory.

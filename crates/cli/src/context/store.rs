@@ -31,6 +31,9 @@ pub(crate) struct Context {
     pub(crate) client_cert: Option<PathBuf>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) client_key: Option<PathBuf>,
+    /// The digest of the cluster's own CA. With it, commands speak only to managers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) authority: Option<[u8; 16]>,
 }
 
 /// All contexts, and the name of the default context.

@@ -9,7 +9,9 @@ use dui::services::Subnet;
 use dui::{ClusterName, Level, NodeName, PeerPlace, Place, Provider, Role};
 use dui_node::Tags;
 
-use super::etcd::{BackupInterval, ClientUrl, MinVersion, ProgressInterval, RequestBytes, TxnOps};
+use super::etcd::{
+    BackupInterval, CertificateLife, ClientUrl, MinVersion, ProgressInterval, RequestBytes, TxnOps,
+};
 use super::service::Datacenter;
 use super::value::{
     AdvertiseAddress, Ahead, AlarmClears, BindAddress, Compaction, Discovery, Expected, Life,
@@ -47,7 +49,7 @@ macro_rules! arguments {
 arguments! {
     bool, Duration, IpAddr, PathBuf, Vec<PeerPlace>, Vec<Subnet> => Self, |it| it;
     ClusterName, Level, NodeName, Role => Self, |it| it;
-    Ahead, BackupInterval, Life, ProgressInterval => Duration, |it| it.0;
+    Ahead, BackupInterval, CertificateLife, Life, ProgressInterval => Duration, |it| it.0;
     AdvertiseAddress, BindAddress => Place, |it| it.0;
     ClientUrl, Datacenter => String, |it| it.0;
     RequestBytes, TxnOps, Voters => usize, |it| it.0;

@@ -97,6 +97,18 @@ impl Value for BackupInterval {
     }
 }
 
+/// The value of `--certificate-life`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct CertificateLife(pub(crate) Duration);
+
+impl Value for CertificateLife {
+    const EXPECTED: &'static str = INTERVAL;
+
+    fn parse(text: &str) -> Result<Self, String> {
+        interval(text, allowed::CERTIFICATE_LIFE).map(Self)
+    }
+}
+
 const INTERVAL: &str = "a duration such as 5s or 1h";
 
 fn interval(text: &str, allowed: RangeInclusive<Duration>) -> Result<Duration, String> {

@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf, absolute};
 
 use clap::builder::{PossibleValuesParser, ValueParser};
 use dui::Config;
@@ -26,9 +26,30 @@ use super::{file, home, unknown};
 /// The settings that were given as flags. The parser of the command line has
 /// already checked them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Flags(BTreeMap<&'static str, String>);
+pub(crate) struct Flags(BTreeMap<&'static str, String>, Way);
+
+/// How a host gets into its cluster.
+#[derive(Clone, Debug, Default)]
+pub(crate) enum Way {
+    #[default]
+    Run,
+    Init,
+    /// With the file of the secrets, if there is one.
+    Restore(Option<PathBuf>),
+    Join(Zeroizing<String>),
+}
 
 impl Flags {
+    pub(crate) fn by(self, way: Way) -> Self {
+        Self(self.0, way)
+    }
+
+    /// Adds a flag, unless the user has given it.
+    pub(crate) fn or(mut self, name: &'static str, value: &str) -> Self {
+        self.0.entry(name).or_insert_with(|| value.into());
+        self
+    }
+
     /// Adds a flag to `command` for each setting that appears in `typed`. `typed` contains the
     /// command-line arguments of the user.
     pub(crate) fn augment_with_typed(command: clap::Command, typed: &[OsString]) -> clap::Command {
@@ -134,6 +155,21 @@ pub(crate) struct Loaded {
     pub(crate) tildes: Vec<String>,
 }
 
+impl Loaded {
+    /// The variables that give another process the settings from these flags and variables.
+    pub(crate) fn variables(&self) -> impl Iterator<Item = (String, String)> {
+        TABLE.iter().filter_map(|setting| {
+            let (text, source) = self.raw.text(setting.name);
+            let path = absolute(text)
+                .ok()
+                .filter(|_| matches!(setting.placeholder, "FILE" | "DIR"));
+            let text = path.map_or_else(|| text.into(), |it| it.display().to_string());
+            matches!(source, Source::Flag | Source::Environment(_))
+                .then(|| (setting.variable(), text))
+        })
+    }
+}
+
 /// Reads all settings from the flags, the environment of this process, and a file.
 ///
 /// `cli` creates the clap definition of all commands. That definition lists the `DUI_*` variables
@@ -150,7 +186,10 @@ pub(crate) fn load_for(
         |name: &str| std::env::var_os(name).map(|text| text.to_string_lossy().into_owned());
     let mut loaded = load(flags, &variable, config)?;
     let secrets = [&loaded.settings.key_file, &loaded.settings.tls_key];
-    if loaded.key.is_some() || secrets.iter().any(|it| it.value.is_some()) {
+    if loaded.key.is_some()
+        || loaded.config.is_enrolled()
+        || secrets.iter().any(|it| it.value.is_some())
+    {
         keys::guard();
     }
     loaded.unknown = unknown::variables(cli, std::env::vars_os());
@@ -220,6 +259,12 @@ pub(crate) fn load(
     if let Some(key) = &key {
         config = config.key(key);
     }
+    config = match &flags.1 {
+        Way::Run => config,
+        Way::Init => config.init(),
+        Way::Restore(secrets) => config.restoring(secrets.clone()),
+        Way::Join(token) => config.join_token(token),
+    };
     config.check()?;
     Ok(Loaded {
         config,
@@ -247,6 +292,7 @@ mod tests {
                 .iter()
                 .map(|(name, text)| (*name, text.to_string()))
                 .collect(),
+            Way::Run,
         );
         let variables: BTreeMap<_, _> = variables.iter().copied().collect();
         let directory = tempfile::tempdir().unwrap();

@@ -25,7 +25,7 @@ pub(crate) use follow::follow;
 pub(crate) use hint::as_variables;
 #[cfg(test)]
 pub(crate) use load::load;
-pub(crate) use load::{Flags, Loaded, load_for};
+pub(crate) use load::{Flags, Loaded, Way, load_for};
 pub(crate) use print::{print, print_location};
 pub(crate) use table::Settings;
 pub(crate) use value::LogFormat;

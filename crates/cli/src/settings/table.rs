@@ -12,7 +12,9 @@ use dui_node::kv::Level;
 use dui_services::catalog::Subnet;
 
 use super::argument::Argument;
-use super::etcd::{BackupInterval, ClientUrl, MinVersion, ProgressInterval, RequestBytes, TxnOps};
+use super::etcd::{
+    BackupInterval, CertificateLife, ClientUrl, MinVersion, ProgressInterval, RequestBytes, TxnOps,
+};
 use super::service::Datacenter;
 use super::source::{Raw, Sourced};
 use super::value::{
@@ -284,6 +286,9 @@ settings! {
     "tls-min-version" tls_min_version: MinVersion = "1.3", "VERSION" => allow_tls12,
         "The oldest version of TLS that the client port accepts: 1.2 or 1.3. You can also write \
          TLS1.2 or TLS1.3, as for etcd.";
+    "certificate-life" certificate_life: CertificateLife = "30d", "DURATION" => certificate_life,
+        "In a cluster of `dui init`: how long the certificates last that this manager signs. Nodes \
+         renew them by themselves. Use the same value on all managers.";
     "metrics-token" metrics_token: bool = "false", "" => metrics_token,
         "Requires a token from --token-file for requests to /metrics. The other endpoints of the \
          health port need no token.";

@@ -18,6 +18,9 @@ pub const TOMBSTONE_LIFE: RangeInclusive<Duration> =
     Duration::from_secs(60)..=DAY.saturating_mul(3_650);
 pub const BACKUP_INTERVAL: RangeInclusive<Duration> =
     Duration::from_secs(1)..=DAY.saturating_mul(31);
+/// Browsers of Apple refuse a certificate that lasts more than 825 days.
+pub const CERTIFICATE_LIFE: RangeInclusive<Duration> =
+    Duration::from_secs(10)..=DAY.saturating_mul(800);
 pub const PROGRESS_INTERVAL: RangeInclusive<Duration> = Duration::from_millis(100)..=DAY;
 
 pub fn request_bytes() -> RangeInclusive<usize> {

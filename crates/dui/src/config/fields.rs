@@ -1,6 +1,6 @@
 //! Fields: what a configuration holds, and its defaults.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::num::NonZeroU32;
 use std::path::PathBuf;
@@ -13,6 +13,9 @@ use dui_services::catalog::{Definition, Subnet};
 
 #[cfg(feature = "http")]
 use super::http::HttpConfig;
+
+/// The file in the data directory of a host that `dui init` or `dui join` has set up.
+pub(crate) const PAPERS: &str = "host.papers";
 
 /// The settings of a node.
 ///
@@ -55,6 +58,8 @@ pub struct Config {
     #[cfg(feature = "http")]
     pub(crate) http: HttpConfig,
     pub(crate) program: Program,
+    /// Which of the settings were set that have another default on an enrolled host.
+    pub(crate) chosen: BTreeSet<&'static str>,
     /// What is wrong with single values, by the name of their setting.
     pub(super) problems: BTreeMap<&'static str, String>,
 }
@@ -100,6 +105,7 @@ impl Default for Config {
                 on_name: |_| {},
             },
             problems: BTreeMap::new(),
+            chosen: BTreeSet::new(),
         }
     }
 }
@@ -115,11 +121,25 @@ impl Config {
     pub fn check(&self) -> Result<(), Vec<String>> {
         let problems = self.problems.values().cloned();
         #[cfg(feature = "http")]
-        let problems = problems.chain(self.http.conflicts().map(String::from));
+        let problems = problems.chain(self.http.conflicts(|| self.is_enrolled()).map(String::from));
         match problems.collect::<Vec<_>>() {
             none if none.is_empty() => Ok(()),
             problems => Err(problems),
         }
+    }
+
+    /// Whether the node gets its keys from its cluster. This waits for the disk.
+    #[doc(hidden)]
+    pub fn is_enrolled(&self) -> bool {
+        #[cfg(feature = "http")]
+        if self.http.way.is_some() {
+            return true;
+        }
+        // The start reports a directory that cannot be read.
+        self.node
+            .data_dir
+            .as_ref()
+            .is_some_and(|it| matches!(it.join(PAPERS).try_exists(), Ok(true)))
     }
 
     /// The ports of HTTP, with their names.

@@ -2,11 +2,24 @@
 
 use std::num::NonZeroU32;
 use std::path::PathBuf;
+use std::time::Duration;
 
+use dui_api::trust::Ticket;
 use dui_node::Port;
+
+/// How an empty data directory gets its keys.
+#[derive(Clone, Debug)]
+pub(crate) enum Way {
+    Init,
+    /// With the saved secrets, or with new ones.
+    Restore(Option<PathBuf>),
+    Join(Ticket),
+}
 
 #[derive(Clone, Debug)]
 pub(crate) struct HttpConfig {
+    pub(crate) way: Option<Way>,
+    pub(crate) certificate_life: Duration,
     pub(crate) client_port: Port,
     pub(crate) health_port: Port,
     pub(crate) etcd_port: Option<Port>,
@@ -29,6 +42,8 @@ impl Default for HttpConfig {
         let asked = false;
         let [client_port, health_port] = [7777, 8888].map(|number| Port { number, asked });
         Self {
+            way: None,
+            certificate_life: Duration::from_hours(30 * 24),
             client_port,
             health_port,
             etcd_port: None,
@@ -49,6 +64,13 @@ impl Default for HttpConfig {
 }
 
 impl HttpConfig {
+    pub(crate) fn ticket(&self) -> Option<&Ticket> {
+        match &self.way {
+            Some(Way::Join(ticket)) => Some(ticket),
+            _ => None,
+        }
+    }
+
     pub(super) fn ports(&self) -> impl Iterator<Item = (&'static str, Port)> {
         let always = [("client", self.client_port), ("health", self.health_port)];
         always.into_iter().chain(self.further_ports())
@@ -61,7 +83,10 @@ impl HttpConfig {
     }
 
     /// Names the settings that exclude each other, or lack another.
-    pub(super) fn conflicts(&self) -> impl Iterator<Item = &'static str> {
+    pub(super) fn conflicts(
+        &self,
+        is_enrolled: impl Fn() -> bool,
+    ) -> impl Iterator<Item = &'static str> {
         let (has_tokens, has_tls) = (self.token_file.is_some(), self.tls_cert.is_some());
         let url = self.advertise_client_url.as_deref().unwrap_or_default();
         let rules = [
@@ -71,11 +96,11 @@ impl HttpConfig {
                  pass only one of the two",
             ),
             (
-                has_tls && url.starts_with("http://"),
+                url.starts_with("http://") && (has_tls || is_enrolled()),
                 "--advertise-client-url begins with http://, but the port uses TLS: write https://",
             ),
             (
-                self.metrics_token && !has_tokens,
+                self.metrics_token && !has_tokens && !is_enrolled(),
                 "--metrics-token needs a token file: pass --token-file, too",
             ),
             (

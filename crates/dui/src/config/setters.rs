@@ -15,6 +15,8 @@ use dui_services::catalog::{Definition, Subnet};
 
 use super::allowed;
 use super::fields::{Config, Program};
+#[cfg(feature = "http")]
+use super::http::Way;
 
 /// # The node and its cluster
 ///
@@ -29,6 +31,7 @@ impl Config {
     /// Default: a manager, which can vote and lead.
     pub fn role(mut self, role: Role) -> Self {
         self.node.role = role;
+        self.chosen.insert("role");
         self
     }
 
@@ -47,12 +50,14 @@ impl Config {
     /// Nodes meet if they have the same cluster name and key. Default `dui`.
     pub fn cluster(mut self, name: ClusterName) -> Self {
         self.node.cluster = name;
+        self.chosen.insert("cluster");
         self
     }
 
     /// Where all sockets listen. Default 127.0.0.1; beyond loopback, the node needs a key.
     pub fn bind(mut self, place: Place) -> Self {
         self.node.bind = place;
+        self.chosen.insert("bind");
         self
     }
 
@@ -88,10 +93,12 @@ impl Config {
 
     /// Keeps the node apart from all others, as a test needs it: a random cluster name, ports of the
     /// kernel's choice, and no discovery. Nodes with a clone of the result can [join](Self::join).
-    pub fn isolated(self) -> Self {
+    pub fn isolated(mut self) -> Self {
         let name = format!("isolated-{:016x}", RandomState::new().hash_one(()));
-        let config = self.cluster(name.parse().expect("it is a name"));
-        let config = config.discovery([]).peer_port(0);
+        self.node.cluster = name.parse().expect("it is a name");
+        // It stays on loopback also after `init`, and can join with a token.
+        self.chosen.insert("bind");
+        let config = self.discovery([]).peer_port(0);
         #[cfg(feature = "http")]
         let config = config.client_port(0).health_port(0);
         config
@@ -329,6 +336,52 @@ impl Config {
     /// The file with the token by which DNS looks up elections. The node follows its changes.
     pub fn dns_token_file(mut self, path: impl Into<PathBuf>) -> Self {
         self.dns_token_file = Some(path.into());
+        self
+    }
+}
+
+/// # A cluster that keeps its own keys
+///
+/// The node then has a cluster key, the managers' key, tokens and TLS. By default it takes the
+/// host's name, its network address, and the data directory of `dui init`. With a directory that is
+/// set up, the same settings restart the node, and so does [`Self::data_dir`] alone. These need the
+/// feature `http`.
+#[cfg(feature = "http")]
+impl Config {
+    /// Founds a cluster, as `dui init` does. See [`Server::invite`](crate::Server::invite).
+    pub fn init(mut self) -> Self {
+        self.http.way = Some(Way::Init);
+        self.note("join-token", None)
+    }
+
+    /// Joins a cluster with the token of an invitation, as `dui join` does.
+    pub fn join_token(mut self, token: &str) -> Self {
+        use dui_api::trust::{Kind, Ticket};
+        let problem = match token.parse::<Ticket>() {
+            Ok(ticket) if ticket.kind != Kind::Client => {
+                self.http.way = Some(Way::Join(ticket));
+                return self.note("join-token", None);
+            }
+            Ok(_) => "this token is for \"dui context add\"".into(),
+            Err(bad) => bad.to_string(),
+        };
+        self.problems.insert(
+            "join-token",
+            format!("{problem}: copy the whole line that \"dui invite\" prints on a manager"),
+        );
+        self
+    }
+
+    /// How long the certificates last that this manager signs: 10 s to 800 days. Default 30 days.
+    pub fn certificate_life(mut self, time: Duration) -> Self {
+        self.http.certificate_life = time;
+        self.within("certificate-life", time, allowed::CERTIFICATE_LIFE)
+    }
+
+    /// Like [`Self::init`], but the node waits for a backup.
+    #[doc(hidden)]
+    pub fn restoring(mut self, secrets: Option<PathBuf>) -> Self {
+        self.http.way = Some(Way::Restore(secrets));
         self
     }
 }

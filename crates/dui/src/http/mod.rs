@@ -3,6 +3,7 @@
 //! [`Opened`] has the sockets and the files. [`Guarded`] has given the tokens to the node, which
 //! needs them for the requests that other nodes forward. [`Http`] serves clients.
 
+pub mod host;
 mod listeners;
 pub mod owner;
 mod tls_files;
@@ -19,6 +20,8 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
+pub(crate) use self::host::Host;
+use self::host::{Keeper, Settled};
 use self::listeners::{Listeners, Mover};
 use self::tls_files::TlsFiles;
 use self::token_file::TokenFile;
@@ -34,11 +37,15 @@ pub(crate) struct Opened {
 pub(crate) struct Guarded {
     ports: Ports,
     app: App,
+    keeper: Option<Keeper>,
     tasks: JoinSet<()>,
 }
 
 pub(crate) struct Http {
-    app: App,
+    pub(crate) app: App,
+    is_enrolled: bool,
+    /// Gets the reason if the host is expelled.
+    expelled: watch::Sender<Option<String>>,
     /// Those of the client port and of the health port.
     pub(crate) addresses: watch::Receiver<(SocketAddr, SocketAddr)>,
     /// The servers of the client ports. They end when `closing` is set.
@@ -82,7 +89,13 @@ impl Opened {
         all.map(|it| (it.what, it.address)).collect()
     }
 
-    pub(crate) fn guard(self, config: &Config, node: &Handle, reloader: &mut Reloader) -> Guarded {
+    pub(crate) async fn guard(
+        self,
+        config: &Config,
+        host: Option<Settled>,
+        node: &Handle,
+        reloader: &mut Reloader,
+    ) -> Result<Guarded, String> {
         let Self { ports, tokens, tls } = self;
         let settings = dui_api::Settings {
             open: config.http.api_insecure,
@@ -101,16 +114,32 @@ impl Opened {
             app.advertise_client_url(url);
         }
         let mut tasks = JoinSet::new();
+        if tokens.is_some() || host.is_some() {
+            owner::serve(app.clone(), ports.client.address, &mut tasks);
+        }
+        let keeper = OptionFuture::from(host.map(|it| Keeper::new(it, config, &app, node)))
+            .await
+            .transpose()?;
+        match keeper.as_ref().zip(node.data_dir()) {
+            Some((keeper, dir)) => {
+                host::home::serve(ports.client.address, &keeper.pin(), dir, &mut tasks)
+            }
+            None => app.recall_tokens(None).await,
+        }
         if let Some(tokens) = tokens {
             tokens.follow(&app, reloader);
-            owner::serve(app.clone(), ports.client.address, &mut tasks);
         }
         if let Some(tls) = tls {
             tls.follow(&app, reloader);
         }
         tasks.spawn(dui_api::tell_status(app.clone()));
         tasks.spawn(app.clone().serve_tunnels());
-        Guarded { ports, app, tasks }
+        Ok(Guarded {
+            ports,
+            app,
+            keeper,
+            tasks,
+        })
     }
 }
 
@@ -120,6 +149,7 @@ impl Guarded {
         let Self {
             ports,
             app,
+            keeper,
             mut tasks,
         } = self;
         app.use_services(services.clone());
@@ -155,8 +185,20 @@ impl Guarded {
             let (_never, closed) = watch::channel(false);
             serve(&Port::health(probed), ports.health, moved_health, &closed).await;
         });
+        let (expelled, is_enrolled) = (watch::Sender::default(), keeper.is_some());
+        if let Some(keeper) = keeper {
+            let (keeping, expelled) = (keeper.run(addresses.clone()), expelled.clone());
+            tasks.spawn(async move {
+                if let Some(reason) = keeping.await {
+                    tracing::error!(target: "dui", event = "expelled", reason);
+                    expelled.send_replace(Some(reason));
+                }
+            });
+        }
         Http {
             app,
+            is_enrolled,
+            expelled,
             addresses,
             clients,
             closing,
@@ -172,10 +214,16 @@ impl Http {
         if address.ip().is_unspecified() {
             address.set_ip(Ipv4Addr::LOCALHOST.into());
         }
-        match config.http.tls_cert {
-            Some(_) => format!("https://{address}/ui/"),
-            None => format!("http://{address}/ui/"),
+        match self.is_enrolled || config.http.tls_cert.is_some() {
+            true => format!("https://{address}/ui/"),
+            false => format!("http://{address}/ui/"),
         }
+    }
+
+    pub(crate) async fn expelled(&self) -> String {
+        let mut expelled = self.expelled.subscribe();
+        let reason = expelled.wait_for(Option::is_some).await;
+        reason.ok().and_then(|it| it.clone()).unwrap_or_default()
     }
 
     pub(crate) fn backup_metrics(&self) -> impl Fn(SystemTime, u64) + use<> {

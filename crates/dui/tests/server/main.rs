@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod examples;
+mod joining;
 mod life;
 mod place;
 mod reloading;

@@ -199,6 +199,11 @@ kinds! {
          quarter of them, and each worker with clients needs a stream to the leader";
     FileNotInUse = "file_not_in_use",
         "the node still uses what it read before. Correct a wrong file before the next start";
+    NotRenewed = "not_renewed",
+        "let this node reach the client ports of the managers, and check its disk. If all managers \
+         have new addresses, start it with a new line of \"dui invite\"";
+    TokensLag = "tokens_lag",
+        "they may still accept a revoked token: check their disks, and their links to the managers";
 }
 
 impl Kind {

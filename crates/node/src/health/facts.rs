@@ -27,6 +27,10 @@ pub(super) struct Facts {
     pub(super) certificate_left: Option<Duration>,
     /// Why files of the node differ from what it uses.
     pub(super) file_problems: Vec<String>,
+    /// Why this node has no new keys and certificate from the managers.
+    pub(super) not_renewed: Option<String>,
+    /// On the leader: the live members that lack the present tokens or keys.
+    pub(super) lagging: Vec<String>,
 }
 
 /// The part of this node among the managers.

@@ -51,13 +51,21 @@ impl Handle {
     /// Tells the node why the set of files with this number is not in use, or that it is.
     #[doc(hidden)]
     pub fn note_file_problem(&self, set: usize, problem: Option<&str>) {
-        /// Conditions travel to other nodes, in answers of limited size.
-        const BYTES_MAX: usize = 512;
         let problems = &mut self.monitor.notes().file_problems;
         match problem {
-            Some(it) => problems.insert(set, it[..it.floor_char_boundary(BYTES_MAX)].into()),
+            Some(it) => problems.insert(set, brief(it)),
             None => problems.remove(&set),
         };
+    }
+
+    /// Tells the node why its keys and its certificate are not renewed, or that they are.
+    #[doc(hidden)]
+    pub fn note_not_renewed(&self, why: Option<&str>) {
+        self.monitor.notes().not_renewed = why.map(brief);
+    }
+
+    pub(crate) fn note_lagging(&self, names: Vec<String>) {
+        self.monitor.notes().lagging = names;
     }
 
     fn add_notes(&self, facts: &mut Facts) {
@@ -69,6 +77,8 @@ impl Handle {
         facts.leaving |= notes.draining;
         facts.certificate_left = notes.certificate_expiry.map(left);
         facts.file_problems = notes.file_problems.values().cloned().collect();
+        facts.not_renewed.clone_from(&notes.not_renewed);
+        facts.lagging.clone_from(&notes.lagging);
         facts.peer_port = self.monitor.peer_port.fill();
         facts.shared.write_error = writer.error();
         facts.disk = Disk {
@@ -180,4 +190,10 @@ pub(super) fn is_live(member: &Member) -> bool {
 fn name_of(peer: &Peer, id: NodeId) -> String {
     peer.member(id)
         .map_or_else(|| id.to_string(), |member| member.name.to_string())
+}
+
+/// Conditions travel to other nodes, in answers of limited size.
+fn brief(text: &str) -> String {
+    const BYTES_MAX: usize = 512;
+    text[..text.floor_char_boundary(BYTES_MAX)].into()
 }

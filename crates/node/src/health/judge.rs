@@ -54,6 +54,18 @@ pub(super) fn judge(facts: &Facts, past: &Past) -> Vec<Condition> {
     if !facts.file_problems.is_empty() {
         found.push(Kind::FileNotInUse.of(Warning, facts.file_problems.join("; ")));
     }
+    found.extend(
+        facts
+            .not_renewed
+            .iter()
+            .map(|it| Kind::NotRenewed.of(Warning, it)),
+    );
+    if let count @ 1.. = facts.lagging.len() {
+        let some = facts.lagging[..count.min(5)].join(", ");
+        let cause =
+            format!("the newest tokens or keys are missing on {count} of the members: {some}");
+        found.push(Kind::TokensLag.of(Warning, cause));
+    }
     for condition in &mut found {
         condition.node.clone_from(&facts.name);
     }

@@ -30,6 +30,8 @@ pub(super) struct Notes {
     pub(super) draining: bool,
     pub(super) certificate_expiry: Option<SystemTime>,
     pub(super) file_problems: BTreeMap<usize, String>,
+    pub(super) not_renewed: Option<String>,
+    pub(super) lagging: Vec<String>,
     pub(super) free_bytes: Option<u64>,
     /// Since when the disk has not told its free space.
     pub(super) disk_silent_since: Option<Mono>,

@@ -207,6 +207,10 @@ fn what_all_nodes_can_have_at_once_leaves_them_ready() {
     check("peer_port_full", |it| {
         (it.facts.peer_port.busy, it.facts.peer_port.total) = (21, 32)
     });
+    check("not_renewed", |it| {
+        it.facts.not_renewed = Some("no answer".into())
+    });
+    check("tokens_lag", |it| it.facts.lagging.push("bo".into()));
     check("file_not_in_use", |it| {
         it.facts.file_problems.push("wrong".into())
     });

@@ -28,6 +28,8 @@ mod lock;
 pub mod maintenance;
 mod reply;
 mod rights;
+#[doc(hidden)]
+pub mod roster;
 mod route;
 mod state;
 mod watch;

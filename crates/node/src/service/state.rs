@@ -9,6 +9,7 @@ use super::forward::links::Links;
 use super::lock::order::Orders;
 use super::rights::passwords::Passwords;
 use super::rights::rules::Rules;
+use super::roster::spread::Spread;
 use super::watch::feed::Feeds;
 use crate::managers::ManagersState;
 use crate::rpc::RpcClient;
@@ -18,6 +19,7 @@ pub(crate) struct State {
     pub(super) orders: Orders,
     pub(super) links: Links,
     pub(super) rules: Rules,
+    pub(super) spread: Spread,
     pub(super) passwords: Passwords,
     /// The runtime of the node. That of a caller may shut down before the node stops.
     pub(super) runtime: Handle,
@@ -35,6 +37,7 @@ impl State {
             orders: Orders::default(),
             links: Links::new(managers.replica.clone(), rpc),
             rules: Rules::default(),
+            spread: Spread::default(),
             passwords: Passwords::new(),
             runtime: Handle::current(),
         })

@@ -1,9 +1,10 @@
 //! Small files: lets a crate above this one keep a file in the data directory.
 
 use std::io;
+use std::path::Path;
 use std::sync::{Arc, Weak};
 
-use super::Store;
+use super::{StorageError, Store};
 
 /// Access to small files of a running node's data directory. The node recreates them if they are
 /// removed, and writes none after another node has taken the directory. All methods block.
@@ -29,8 +30,41 @@ impl SmallFiles {
         store.remove(name)
     }
 
+    pub fn remove(&self, name: &'static str) -> io::Result<()> {
+        self.store()?.remove(name)
+    }
+
     fn store(&self) -> io::Result<Arc<Store>> {
         let store = self.0.upgrade();
         store.ok_or_else(|| io::Error::other("the node has stopped"))
+    }
+}
+
+/// A data directory that is locked, but in which no node runs yet.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Reserved {
+    store: Arc<Store>,
+    /// Whether a node has met other nodes here, or has begun a log.
+    pub has_cluster: bool,
+}
+
+impl Reserved {
+    /// Creates the directory if it is missing. This waits for the disk.
+    pub fn open(dir: &Path) -> Result<Self, StorageError> {
+        let (store, state) = Store::open(dir)?;
+        let has_log = dir
+            .join("raft")
+            .try_exists()
+            .map_err(|it| StorageError::of(dir, it))?;
+        let has_cluster = has_log || state.is_some_and(|it| !it.known.is_empty());
+        Ok(Self {
+            store: store.into(),
+            has_cluster,
+        })
+    }
+
+    pub fn files(&self) -> SmallFiles {
+        SmallFiles(Arc::downgrade(&self.store))
     }
 }

@@ -21,17 +21,19 @@ use crate::log_limit::LogLimit;
 const BAD_CERTIFICATE: &str = "bad_certificate";
 
 /// The error codes of the authentication failures that are counted.
-const REASONS: [&str; 5] = [
+const REASONS: [&str; 7] = [
     "no_token",
     "wrong_token",
     "unknown_certificate",
     BAD_CERTIFICATE,
     "role_too_low",
+    "bad_invitation",
+    "expelled",
 ];
 
 /// Counts the authentication failures at one node, separately for each reason.
 #[derive(Debug, Default)]
-pub(crate) struct Failures([Reason; 5]);
+pub(crate) struct Failures([Reason; 7]);
 
 /// The address of a client, and the node that has forwarded its request.
 type Origin = (Option<IpAddr>, Option<NodeId>);

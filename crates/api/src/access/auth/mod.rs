@@ -16,3 +16,4 @@ pub(crate) use policy::{Policy, Principal, User};
 pub use prefixes::BadPrefixes;
 pub use role::{Role, UnknownRole};
 pub use tokens::{BadLine, BadToken, Token, Tokens};
+pub(crate) use tokens::{LOCAL, TOKEN_START};

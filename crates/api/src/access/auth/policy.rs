@@ -7,7 +7,7 @@ use dui_kv::{Level, Rights};
 use dui_node::service::{Granted, Identity};
 
 use super::role::Role;
-use super::tokens::{Token, Tokens};
+use super::tokens::{TOKEN_START, Token, Tokens};
 use crate::exchange::refusal::Refusal;
 
 /// The clients that the client port serves.
@@ -21,6 +21,8 @@ pub(crate) enum Policy {
     Nobody,
     /// Clients on any host. They need one of these tokens.
     Tokens(Arc<Tokens>),
+    /// Like [`Self::OwnHost`] or [`Self::Everybody`], and clients on any host with a token of the cluster.
+    Optional { tokens: Arc<Tokens>, is_open: bool },
 }
 
 /// The client that has sent a request.
@@ -83,6 +85,10 @@ impl Principal {
         }
     }
 
+    pub(crate) fn has_all_services(&self) -> bool {
+        matches!(self, Self::Token(it) if it.has_all_services())
+    }
+
     /// The name of the client's token, certificate or user.
     pub(crate) fn name(&self) -> Option<&str> {
         match self {
@@ -106,6 +112,13 @@ impl Principal {
 }
 
 impl Policy {
+    pub(crate) fn find(&self, secret: &str) -> Option<Arc<Token>> {
+        match self {
+            Self::Tokens(tokens) | Self::Optional { tokens, .. } => tokens.find(secret),
+            Self::OwnHost | Self::Everybody | Self::Nobody => None,
+        }
+    }
+
     /// Returns a refusal if the node does not serve the client's host. `is_local` is
     /// true if the client is on the same host as the node.
     pub(crate) fn check_host(&self, is_local: bool) -> Result<(), Refusal> {
@@ -130,8 +143,18 @@ impl Policy {
     ) -> Result<Principal, Refusal> {
         self.check_host(is_local)?;
         match (self, token, certificate) {
-            (Self::OwnHost | Self::Everybody, ..) => Ok(Principal::Anyone),
             (Self::Nobody, ..) => Err(tokens_not_read()),
+            (_, Some(token), _) if token.starts_with(TOKEN_START) => {
+                let detail = "this token was revoked, has expired, or is of another cluster: \"dui token create\" makes a new one";
+                self.find(token)
+                    .map(Principal::Token)
+                    .ok_or_else(|| Refusal::new(Code::WrongToken, detail))
+            }
+            (Self::Optional { is_open: false, .. }, ..) if !is_local => Err(Refusal::new(
+                Code::NoToken,
+                "a client on another host needs a token of \"dui token create\"",
+            )),
+            (Self::OwnHost | Self::Everybody | Self::Optional { .. }, ..) => Ok(Principal::Anyone),
             (Self::Tokens(tokens), Some(token), _) => {
                 let known = tokens.find(token).map(Principal::Token);
                 known.ok_or_else(|| {
@@ -163,10 +186,12 @@ impl Policy {
     /// Whether this policy still allows a client that was authenticated earlier.
     pub(crate) fn admits(&self, principal: &Principal) -> bool {
         match (self, principal) {
-            (Self::Tokens(tokens), Principal::Token(token)) => tokens.contain(token),
+            (Self::Tokens(tokens) | Self::Optional { tokens, .. }, Principal::Token(token)) => {
+                tokens.contain(token)
+            }
             (Self::Tokens(_), Principal::User(_)) => true,
-            (Self::Tokens(_) | Self::Nobody, _) => false,
-            (Self::OwnHost | Self::Everybody, _) => true,
+            (Self::Tokens(_) | Self::Nobody, _) | (_, Principal::Token(_)) => false,
+            (Self::OwnHost | Self::Everybody | Self::Optional { .. }, _) => true,
         }
     }
 }

@@ -31,6 +31,10 @@ const NAME_BYTES_MAX: usize = 64;
 const CERTIFICATE_NAME_BYTES_MAX: usize = 256;
 /// The name that stands for every certificate.
 const EVERY: &str = "*";
+/// A token that the cluster keeps begins so. One of `dui token generate` has no dot.
+pub(crate) const TOKEN_START: &str = "duit.";
+/// The name of the token for the commands on an enrolled host.
+pub(crate) const LOCAL: &str = "local";
 
 /// The tokens in a token file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,6 +49,8 @@ pub struct Token {
     proof: Proof,
     prefixes: Prefixes,
     rights: Rights,
+    /// Whether it reaches all services with its role, whatever its keys are.
+    has_all_services: bool,
 }
 
 /// The credential that the client must present.
@@ -151,6 +157,20 @@ impl Tokens {
         self.0.len()
     }
 
+    /// Those of a file, and others.
+    pub(crate) fn joined(file: Option<&Self>, others: impl Iterator<Item = Arc<Token>>) -> Self {
+        Self(
+            file.into_iter()
+                .flat_map(|it| it.0.clone())
+                .chain(others)
+                .collect(),
+        )
+    }
+
+    pub(crate) fn has_name(&self, name: &str) -> bool {
+        self.0.iter().any(|it| it.name() == name)
+    }
+
     /// Finds the token with this secret.
     pub(crate) fn find(&self, secret: &str) -> Option<Arc<Token>> {
         let hash = sha256(secret);
@@ -238,6 +258,27 @@ impl Token {
         Ok(Self::of(role, name, Proof::Certificate))
     }
 
+    /// The token for the commands on an enrolled host. On a worker, it reads, and runs services.
+    pub(crate) fn local(secret: &str, is_manager: bool) -> Self {
+        let of = |role| Self::of(role, LOCAL.into(), Proof::Hash(sha256(secret)));
+        match is_manager {
+            true => of(Role::Admin),
+            false => Self {
+                role: Role::Write,
+                has_all_services: true,
+                ..of(Role::Read)
+            },
+        }
+    }
+
+    pub(crate) fn has_all_services(&self) -> bool {
+        self.has_all_services
+    }
+
+    pub(crate) fn prefixes(&self) -> &[Vec<u8>] {
+        &self.prefixes.keys
+    }
+
     fn of(role: Role, name: Arc<str>, proof: Proof) -> Self {
         Self {
             role,
@@ -245,6 +286,7 @@ impl Token {
             proof,
             prefixes: Prefixes::default(),
             rights: dui_kv::Level::from(role).into(),
+            has_all_services: false,
         }
     }
 

@@ -15,7 +15,9 @@ use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::server::{
+    ClientHello, NoServerSessionStorage, ResolvesServerCert, WebPkiClientVerifier,
+};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
 use rustls::{RootCertStore, ServerConfig, SupportedProtocolVersion};
@@ -73,6 +75,36 @@ impl Tls {
         client_ca: Option<&[u8]>,
     ) -> Result<Self, BadTls> {
         Self::with_versions(certificate, key, client_ca, &[&TLS13, &TLS12])
+    }
+
+    /// The settings for a certificate that the node renews itself, and that may have expired.
+    #[doc(hidden)]
+    pub fn issued(certificate: &[u8], key: &[u8], allows_tls12: bool) -> Result<Self, String> {
+        let pair = pair(certificate, key, &provider()).map_err(|why| why.to_string())?;
+        let expires_at = expiry(&pair.cert[0]).map_err(|why| why.to_string())?;
+        let parts = Parts {
+            pair: pair.into(),
+            versions: [&TLS13]
+                .into_iter()
+                .chain(allows_tls12.then_some(&TLS12))
+                .collect(),
+            roots: None,
+            given: Vec::new(),
+        };
+        Self::of(parts.into(), Vec::new(), expires_at)
+    }
+
+    /// These settings, but whoever asks for a name of the cluster's own authority gets `issued`.
+    pub(crate) fn beside(&self, issued: &Self) -> Self {
+        let mut config = ServerConfig::clone(&self.config);
+        config.cert_resolver = Arc::new(Both {
+            own: self.parts.pair.clone(),
+            issued: issued.parts.pair.clone(),
+        });
+        Self {
+            config: config.into(),
+            ..self.clone()
+        }
     }
 
     /// Checks that a PEM file with certificates and a PEM file with a key can be used together, by
@@ -209,6 +241,21 @@ impl Tls {
         };
         let checked = verifier.verify_client_cert(client, between, began);
         checked.is_ok()
+    }
+}
+
+#[derive(Debug)]
+struct Both {
+    own: Arc<CertifiedKey>,
+    issued: Arc<CertifiedKey>,
+}
+
+impl ResolvesServerCert for Both {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        let is_ours = hello
+            .server_name()
+            .is_some_and(|it| it.ends_with(".dui.invalid"));
+        Some(if is_ours { &self.issued } else { &self.own }.clone())
     }
 }
 

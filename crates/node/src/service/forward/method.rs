@@ -65,6 +65,9 @@ pub enum Method {
     /// Hands the leadership over, and waits for the successor.
     #[doc(hidden)]
     MoveLeader = 28,
+    /// Reads or changes tokens, invitations and hosts.
+    #[doc(hidden)]
+    Roster = 29,
 }
 
 /// Which leaders of older releases know a method.
@@ -102,7 +105,7 @@ impl Method {
             | TimeToLive | Leases | Campaign | Leader | Wait | Look | List | Watch | Adopt => {
                 Class::Store
             }
-            Rights | Login | Accounts | Administer | Command => Class::Rights,
+            Rights | Login | Accounts | Administer | Command | Roster => Class::Rights,
             Hash | Snapshot | Backup | MoveLeader => Class::Maintenance,
         }
     }

@@ -29,6 +29,7 @@ use crate::service::rights::command::Command;
 use crate::service::rights::identity::Sender;
 use crate::service::rights::login::Login;
 use crate::service::rights::own::Demand;
+use crate::service::roster::Ask;
 use crate::service::route::{Call, Effect};
 use crate::streams::Tunnel;
 
@@ -153,6 +154,7 @@ impl<'a> Request<'a> {
             Method::Hash => self.call::<HashKvRequest>(decode(bytes)?),
             Method::Snapshot => self.call(Snapshot),
             Method::Backup => self.call(Backup),
+            Method::Roster => self.call::<Ask>(decode(bytes)?),
             Method::MoveLeader => self.call::<MoveLeaderRequest>(decode(bytes)?),
             Method::Watch => Box::pin(self.watch()),
         })

@@ -1,0 +1,478 @@
+//! Routes: tokens, invitations and expulsions for an operator.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use axum::extract::State;
+use dui_client::{
+    ApiToken, Code, Expulsion, Invitation, InvitationList, JoinedHost, NewInvitation, NewToken,
+    Problem, Protection, Rollout, TokenList, parse_duration, rfc3339,
+};
+use dui_kv::roster::{self, Bulletin, Edit, Host, Target};
+
+use dui_node::service::roster::{Answer, Wish};
+use serde::de::DeserializeOwned;
+
+use super::authority::{pem, tls_name};
+use super::door::accepted;
+use super::follow::now_ms;
+use super::secrets::{digest, random};
+use super::ticket::{Kind, Ticket};
+use crate::access::auth::{LOCAL, Role, Token};
+use crate::app::App;
+use crate::consistent::{unread, unwritten};
+use crate::control::resolve::{self, Preference};
+use crate::exchange::answer::Json;
+use crate::exchange::ask::ask;
+use crate::exchange::body::Body;
+use crate::exchange::extract::Segment;
+use crate::exchange::openapi::{Always, Rostered};
+use crate::exchange::refusal::{Refusal, short};
+use crate::queries::live;
+
+/// Room for 64 prefixes of 256 bytes, in JSON.
+pub(crate) const TOKEN_BYTES_MAX: usize = 128 << 10;
+const TLS_NAMES_MAX: usize = 8;
+/// How many addresses a ticket has.
+const ADDRESSES_MAX: usize = 3;
+const TTL_MAX: Duration = Duration::from_hours(24 * 3_653);
+
+/// Which protections this node has, and how many voters may still fail.
+#[utoipa::path(
+    get, path = "/v1/protection", operation_id = "getProtection", tag = "access",
+    responses(
+        (status = 200, body = Protection, description = "The protections"),
+        Always,
+    )
+)]
+pub(crate) async fn protection(State(app): State<App>) -> Result<Json<Protection>, Refusal> {
+    let (node, mut it) = (app.handle(), Protection::default());
+    let voters = ask(node.leader())
+        .await?
+        .news
+        .map(|it| it.voters)
+        .unwrap_or_default();
+    let alive = live(&app)
+        .await?
+        .iter()
+        .filter(|it| voters.contains(&it.id))
+        .count();
+    it.cluster_key = ask(node.this()).await?.key.is_some();
+    it.managers_key = node.demands_proof();
+    it.tokens = app.demands_tokens();
+    it.tls = app.tls().is_some();
+    it.ca = app
+        .trust()
+        .enrolment
+        .get()
+        .map(|it| pem("CERTIFICATE", &it.ca));
+    it.dashboard = format!("{}/ui/", own_url(&app).await?);
+    it.voters = voters.len() as u64;
+    it.survives = (alive as u64).checked_sub(it.voters / 2 + 1);
+    Ok(Json(it))
+}
+
+/// The tokens that the cluster keeps. Those of token files are not listed.
+#[utoipa::path(
+    get, path = "/v1/tokens", operation_id = "listTokens", tag = "access",
+    responses(
+        (status = 200, body = TokenList, description = "The tokens, without their secrets"),
+        Always,
+        Rostered,
+    )
+)]
+pub(crate) async fn tokens(State(app): State<App>) -> Result<Json<TokenList>, Refusal> {
+    let (all, mut list) = (
+        call(&app, None, Wish::Invitations).await?.bulletin.tokens,
+        TokenList::default(),
+    );
+    list.tokens.extend(
+        all.iter()
+            .filter(|it| it.is_valid(now_ms()))
+            .map(shown_token),
+    );
+    Ok(Json(list))
+}
+
+/// Make a token that all nodes accept.
+///
+/// The answer waits up to a second until they have it. Only this answer has the secret.
+#[utoipa::path(
+    post, path = "/v1/tokens", operation_id = "createToken", tag = "access",
+    request_body = NewToken,
+    responses(
+        (status = 200, body = ApiToken, description = "The token"),
+        (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`, `bad_request`"),
+        (status = 409, body = Problem, content_type = "application/problem+json", description = "`token_exists`"),
+        (status = 413, body = Problem, content_type = "application/problem+json", description = "`body_too_large`"),
+        (status = 507, body = Problem, content_type = "application/problem+json", description = "`roster_full`"),
+        Always,
+        Rostered,
+    )
+)]
+pub(crate) async fn create_token(
+    State(app): State<App>,
+    Body(body): Body,
+) -> Result<Json<ApiToken>, Refusal> {
+    let new: NewToken = parse(&body)?;
+    let mut ticket = ticket(&app, Kind::Client, [0; 20]);
+    ticket.secret.copy_from_slice(&entropy()?[..20]);
+    let line = Token::new(
+        new.role.parse::<Role>().map_err(bad)?,
+        &new.name,
+        &ticket.api_token(),
+    )
+    .map_err(bad)?;
+    let line = line.with_prefixes(new.prefixes.into_iter().map(Vec::from).collect());
+    let line = line
+        .and_then(|it| it.with_services(new.services))
+        .map_err(bad)?;
+    // Browsers and proxies would drop such a part from the URL that revokes it.
+    if matches!(&*new.name, "." | "..") {
+        return Err(bad("the name must not be . or .."));
+    } else if new.name == LOCAL
+        || app
+            .trust()
+            .sources()
+            .file_tokens
+            .iter()
+            .any(|it| it.has_name(&new.name))
+    {
+        return Err(Refusal::new(
+            Code::TokenExists,
+            "this node has a token of its own with this name: choose another",
+        ));
+    }
+    let row = roster::Token {
+        name: new.name,
+        line: line.to_string(),
+        created_ms: 0,
+        expires_ms: new.ttl.as_deref().map(ttl_ms).transpose()?,
+    };
+    let bulletin = call(&app, Some(Edit::AddToken(row.clone())), Wish::Progress)
+        .await?
+        .bulletin;
+    let mut shown = shown_token(
+        bulletin
+            .tokens
+            .iter()
+            .find(|it| it.name == row.name)
+            .unwrap_or(&row),
+    );
+    ticket.addresses = addresses(&app, &bulletin).await?;
+    (shown.token, shown.context) = (Some(ticket.api_token()), Some(ticket.text()));
+    Ok(Json(shown))
+}
+
+/// End a token, and its open requests.
+///
+/// The answer waits up to a second until all nodes refuse it, and names those that may not yet.
+#[utoipa::path(
+    delete, path = "/v1/tokens/{name}", operation_id = "revokeToken", tag = "access",
+    params(("name" = String, Path, description = "The name of the token")),
+    responses(
+        (status = 200, body = Rollout, description = "The token is revoked"),
+        (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_request`"),
+        (status = 404, body = Problem, content_type = "application/problem+json", description = "`unknown_token`"),
+        Always,
+        Rostered,
+    )
+)]
+pub(crate) async fn revoke_token(
+    State(app): State<App>,
+    Segment(name): Segment,
+) -> Result<Json<Rollout>, Refusal> {
+    call(&app, Some(Edit::RevokeToken(name)), Wish::Progress)
+        .await
+        .map(shown_rollout)
+}
+
+/// The invitations with which a host can still join.
+#[utoipa::path(
+    get, path = "/v1/invitations", operation_id = "listInvitations", tag = "access",
+    responses(
+        (status = 200, body = InvitationList, description = "The invitations, without their secrets"),
+        Always,
+        Rostered,
+    )
+)]
+pub(crate) async fn invitations(State(app): State<App>) -> Result<Json<InvitationList>, Refusal> {
+    let (mut answer, mut list) = (
+        call(&app, None, Wish::Invitations).await?,
+        InvitationList::default(),
+    );
+    answer.invitations.sort_by_key(|it| it.created_ms);
+    list.invitations
+        .extend(answer.invitations.into_iter().map(shown_invitation));
+    list.hosts = answer.hosts;
+    Ok(Json(list))
+}
+
+/// Make an invitation. Only a manager does this, and only this answer has the secret.
+#[utoipa::path(
+    post, path = "/v1/invitations", operation_id = "createInvitation", tag = "access",
+    request_body = NewInvitation,
+    responses(
+        (status = 200, body = Invitation, description = "The invitation"),
+        (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`, `bad_request`"),
+        (status = 409, body = Problem, content_type = "application/problem+json", description = "`not_a_manager`, `own_files`"),
+        (status = 413, body = Problem, content_type = "application/problem+json", description = "`body_too_large`"),
+        (status = 507, body = Problem, content_type = "application/problem+json", description = "`roster_full`"),
+        Always,
+        Rostered,
+    )
+)]
+pub(crate) async fn invite(
+    State(app): State<App>,
+    Body(body): Body,
+) -> Result<Json<Invitation>, Refusal> {
+    invitation(&app, parse(&body)?).await.map(Json)
+}
+
+/// End an invitation. The hosts that have joined with it stay.
+#[utoipa::path(
+    delete, path = "/v1/invitations/{id}", operation_id = "revokeInvitation", tag = "access",
+    params(("id" = String, Path, description = "The id of the invitation")),
+    responses(
+        (status = 200, body = Invitation, description = "The invitation is revoked"),
+        (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_request`"),
+        (status = 404, body = Problem, content_type = "application/problem+json", description = "`unknown_invitation`"),
+        Always,
+        Rostered,
+    )
+)]
+pub(crate) async fn revoke_invitation(
+    State(app): State<App>,
+    Segment(id): Segment,
+) -> Result<Json<Invitation>, Refusal> {
+    let mut answer = call(&app, Some(Edit::RevokeInvitation(id)), Wish::Bulletin).await?;
+    Ok(Json(shown_invitation(
+        answer.invitations.pop().unwrap_or_default(),
+    )))
+}
+
+/// Shut a host out for good.
+///
+/// The managers forget its node, revoke its invitation, and change the cluster key on all other
+/// nodes. `GET /v1/rollout` shows when that is done. The request can be repeated.
+#[utoipa::path(
+    post, path = "/v1/members/{member}/expel", operation_id = "expelMember", tag = "access",
+    params(("member" = String, Path, description = "The name or the id of a member or of a host")),
+    responses(
+        (status = 200, body = Expulsion, description = "The host gets no more keys"),
+        (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_request`"),
+        (status = 404, body = Problem, content_type = "application/problem+json", description = "`unknown_member`"),
+        (status = 409, body = Problem, content_type = "application/problem+json", description = "`ambiguous_name`, `forget_self`, `no_quorum`, `own_files`"),
+        Always,
+        Rostered,
+    )
+)]
+pub(crate) async fn expel(
+    State(app): State<App>,
+    Segment(text): Segment,
+) -> Result<Json<Expulsion>, Refusal> {
+    let found = resolve::find(&app, &text, Preference::Live)
+        .await
+        .ok()
+        .filter(|it| it.namesakes.is_empty());
+    let node = found.map(|it| it.member.id.to_string()).unwrap_or_default();
+    let mut answer = call(
+        &app,
+        Some(Edit::Expel(Target { text, node })),
+        Wish::Bulletin,
+    )
+    .await?;
+    answer.siblings.sort_by_key(|it| Reverse(it.joined_ms));
+    let mut it = Expulsion::default();
+    it.expelled
+        .extend(answer.expelled.into_iter().map(shown_host));
+    it.same_invitation
+        .extend(answer.siblings.into_iter().map(shown_host));
+    Ok(Json(it))
+}
+
+/// How far the latest change of the tokens or of the cluster key has come.
+///
+/// While a live member lacks it, the answer waits up to a second.
+#[utoipa::path(
+    get, path = "/v1/rollout", operation_id = "getRollout", tag = "access",
+    responses(
+        (status = 200, body = Rollout, description = "The progress"),
+        Always,
+        Rostered,
+    )
+)]
+pub(crate) async fn rollout(State(app): State<App>) -> Result<Json<Rollout>, Refusal> {
+    call(&app, None, Wish::Progress).await.map(shown_rollout)
+}
+
+impl App {
+    /// Makes an invitation for the program that runs the node.
+    #[doc(hidden)]
+    pub async fn invite(&self, new: NewInvitation) -> Result<Invitation, String> {
+        let app = self.clone().acting_for(Default::default());
+        invitation(&app, new)
+            .await
+            .map_err(|it| it.into_problem().detail)
+    }
+}
+
+async fn invitation(app: &App, new: NewInvitation) -> Result<Invitation, Refusal> {
+    let (_, secrets) = app.secrets()?;
+    let kind = match new.role.as_deref() {
+        None | Some("worker") => Kind::Worker,
+        Some("manager") => Kind::Manager,
+        Some(_) => return Err(bad("role must be manager or worker")),
+    };
+    if new.uses == Some(0) || new.tls_names.len() > TLS_NAMES_MAX {
+        return Err(bad(format!(
+            "an invitation has at least one use, and at most {TLS_NAMES_MAX} names"
+        )));
+    }
+    let name = |it: &String| {
+        tls_name(it).ok_or_else(|| {
+            bad(format!(
+                "a certificate cannot have the name '{}'",
+                short(it)
+            ))
+        })
+    };
+    let mut ticket = ticket(app, kind, secrets.invitation(&entropy()?));
+    let row = roster::Invitation {
+        id: secrets.invitation_id(&ticket.secret).unwrap_or_default(),
+        is_manager: kind == Kind::Manager,
+        expires_ms: ttl_ms(new.ttl.as_deref().unwrap_or("24h"))?,
+        uses_max: new.uses,
+        tls_names: new.tls_names.iter().map(name).collect::<Result<_, _>>()?,
+        ..roster::Invitation::default()
+    };
+    // The first manager enters itself a moment after the start, and that ends all invitations.
+    let mut is_listed = app.secrets()?.0.is_listed.clone();
+    if !matches!(
+        tokio::time::timeout(Duration::from_secs(5), is_listed.wait_for(|it| *it)).await,
+        Ok(Ok(_))
+    ) {
+        return Err(Refusal::new(
+            Code::NoLeader,
+            "this manager has no cluster yet: \"dui status\" says why",
+        ));
+    }
+    let mut answer = call(app, Some(Edit::Invite(row)), Wish::Bulletin).await?;
+    ticket.addresses = addresses(app, &answer.bulletin).await?;
+    let mut shown = shown_invitation(answer.invitations.pop().unwrap_or_default());
+    shown.token = Some(ticket.text());
+    Ok(shown)
+}
+
+async fn call(app: &App, edit: Option<Edit>, wish: Wish) -> Result<Answer, Refusal> {
+    let refusal = if edit.is_some() { unwritten } else { unread };
+    accepted(app.service().roster(edit, wish).await.map_err(refusal)?)
+}
+
+fn ticket(app: &App, kind: Kind, secret: [u8; 20]) -> Ticket {
+    let pin = app.trust().enrolment.get().map(|it| digest(&it.ca));
+    Ticket {
+        kind,
+        pin,
+        secret,
+        addresses: Vec::new(),
+    }
+}
+
+/// Where a ticket leads: to this node and other live managers, but never to an enrolled worker.
+async fn addresses(app: &App, bulletin: &Bulletin) -> Result<Vec<String>, Refusal> {
+    let own = own_url(app).await?;
+    let Some(enrolment) = app.trust().enrolment.get() else {
+        return Ok(vec![own]);
+    };
+    let live: Vec<_> = live(app)
+        .await?
+        .iter()
+        .map(|it| it.id.to_string())
+        .collect();
+    let managers = bulletin
+        .managers
+        .iter()
+        .filter(|it| live.contains(&it.node));
+    let urls = managers
+        .filter_map(Host::client_address)
+        .map(|at| format!("https://{at}"));
+    let first = enrolment.secrets.is_some().then(|| own.clone());
+    Ok(first
+        .into_iter()
+        .chain(urls.filter(|it| *it != own))
+        .take(ADDRESSES_MAX)
+        .collect())
+}
+
+async fn own_url(app: &App) -> Result<String, Refusal> {
+    Ok(app.etcd().own_url(&ask(app.handle().this()).await?.member))
+}
+
+fn shown_token(row: &roster::Token) -> ApiToken {
+    let mut it = ApiToken::default();
+    if let Ok(line) = row.line.parse::<Token>() {
+        it.role = line.role().as_str().into();
+        it.prefixes.extend(
+            line.prefixes()
+                .iter()
+                .map(|it| String::from_utf8_lossy(it).into()),
+        );
+        it.services = line.services().into();
+    }
+    it.name.clone_from(&row.name);
+    (it.created_at, it.expires_at) = (rfc3339(row.created_ms), row.expires_ms.map(rfc3339));
+    it
+}
+
+fn shown_invitation(row: roster::Invitation) -> Invitation {
+    let mut it = Invitation::default();
+    (it.id, it.role, it.tls_names) = (row.id, role(row.is_manager), row.tls_names);
+    (it.created_at, it.expires_at) = (rfc3339(row.created_ms), rfc3339(row.expires_ms));
+    (it.used, it.uses) = (row.uses, row.uses_max);
+    it
+}
+
+fn shown_host(row: Host) -> JoinedHost {
+    let mut it = JoinedHost::default();
+    (it.id, it.name, it.role, it.ip) = (row.id, row.name, role(row.is_manager), row.ip);
+    it.joined_at = rfc3339(row.joined_ms);
+    it.invitation = Some(row.invitation).filter(|it| !it.is_empty());
+    it
+}
+
+fn shown_rollout(answer: Answer) -> Json<Rollout> {
+    let mut it = Rollout::default();
+    it.steps_left = answer.steps_left;
+    (it.waiting, it.absent) = (answer.progress.waiting, answer.progress.absent);
+    Json(it)
+}
+
+fn role(is_manager: bool) -> String {
+    if is_manager { "manager" } else { "worker" }.into()
+}
+
+fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
+    let parsed = serde_json::from_slice(if body.is_empty() { b"{}" } else { body });
+    parsed.map_err(|why| {
+        Refusal::new(
+            Code::BadRequest,
+            format!("the body cannot be read: {}", short(&why.to_string())),
+        )
+    })
+}
+
+fn ttl_ms(text: &str) -> Result<u64, Refusal> {
+    let ttl = parse_duration(text).filter(|it| (Duration::from_secs(1)..=TTL_MAX).contains(it));
+    Ok(ttl
+        .ok_or_else(|| bad("ttl: expected a duration from 1s to 10 years, such as 24h or 90d"))?
+        .as_millis() as u64)
+}
+
+fn entropy() -> Result<[u8; 32], Refusal> {
+    random().map_err(|why| Refusal::new(Code::Internal, why))
+}
+
+fn bad(why: impl ToString) -> Refusal {
+    Refusal::new(Code::BadParameter, why.to_string())
+}

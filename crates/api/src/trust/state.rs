@@ -1,0 +1,79 @@
+//! State: the tokens and certificates of a node, which come from its files and from its cluster.
+
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+
+use dui_kv::roster::Bulletin;
+use tokio::sync::{Notify, watch};
+
+use super::secrets::Secrets;
+use crate::access::auth::{Policy, Token, Tokens};
+use crate::server::tls::Tls;
+
+/// What the API knows on a host that `dui init` or `dui join` has set up.
+#[derive(Debug)]
+pub struct Enrolment {
+    /// The certificate of the authority, as DER.
+    pub ca: Vec<u8>,
+    /// `None` on a worker.
+    pub secrets: Option<Secrets>,
+    pub certificate_life: Duration,
+    /// Whether the secrets were saved to go with a backup.
+    pub has_saved_secrets: bool,
+    /// The step of the rotation whose keys the node uses, and has stored.
+    pub step: watch::Receiver<u64>,
+    /// Whether this host has ever been in the roster.
+    pub is_listed: watch::Receiver<bool>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Trust {
+    pub(crate) enrolment: OnceLock<Enrolment>,
+    /// `None` until the node has got one.
+    pub(crate) bulletin: watch::Sender<Option<Arc<Bulletin>>>,
+    /// There may be a newer bulletin.
+    pub(crate) outdated: Notify,
+    sources: Mutex<Sources>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Sources {
+    pub(crate) has_token_file: bool,
+    pub(crate) file_tokens: Option<Tokens>,
+    pub(crate) cluster_tokens: Vec<Arc<Token>>,
+    /// That of the commands on an enrolled host.
+    pub(crate) local_token: Option<Arc<Token>>,
+    pub(crate) file_tls: Option<Tls>,
+    pub(crate) issued_tls: Option<Tls>,
+}
+
+impl Trust {
+    pub(crate) fn sources(&self) -> MutexGuard<'_, Sources> {
+        self.sources.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Sources {
+    /// `is_open` says whether other hosts need no token.
+    pub(crate) fn policy(&self, is_open: bool) -> Policy {
+        let others = self.cluster_tokens.iter().chain(&self.local_token);
+        let tokens = Arc::new(Tokens::joined(self.file_tokens.as_ref(), others.cloned()));
+        match (
+            self.has_token_file || self.local_token.is_some(),
+            tokens.count(),
+        ) {
+            (true, 0) => Policy::Nobody,
+            (true, _) => Policy::Tokens(tokens),
+            (false, 0) if is_open => Policy::Everybody,
+            (false, 0) => Policy::OwnHost,
+            (false, _) => Policy::Optional { tokens, is_open },
+        }
+    }
+
+    pub(crate) fn tls(&self) -> Option<Tls> {
+        match (&self.file_tls, &self.issued_tls) {
+            (Some(own), Some(issued)) => Some(own.beside(issued)),
+            (own, issued) => own.as_ref().or(issued.as_ref()).cloned(),
+        }
+    }
+}

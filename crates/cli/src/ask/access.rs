@@ -1,0 +1,188 @@
+//! Access: the commands for the tokens and the invitations of a cluster, and for its CA.
+
+use std::fs;
+use std::time::Duration;
+
+use dui::files::access::create;
+use dui::files::save::save;
+use dui_api::trust::Ticket;
+use dui_client::{NewInvitation, NewToken};
+
+use super::client::client;
+use crate::args::{Ask, CreateArgs, InviteArgs, InviteCommand, RevokeArgs, ShowArgs, TokenRights};
+use crate::failure::Failure;
+use crate::screen::Screen;
+use crate::stderr;
+use crate::table::{Cell, Table};
+use crate::text::Text;
+
+/// How many names a message lists.
+const NAMES_MAX: usize = 10;
+
+pub(crate) async fn invite(args: InviteArgs) -> Result<(), Failure> {
+    match args.command {
+        Some(InviteCommand::List(args)) => invitations(args).await,
+        Some(InviteCommand::Revoke(args)) => {
+            let it = client(&args.ask)?.revoke_invitation(&args.which).await?;
+            let text = || {
+                Text::line(format!(
+                    "{} is revoked; hosts that have joined with it: {}",
+                    it.id, it.used
+                ))
+            };
+            Screen::stdout().answer(args.json, &it, text)
+        }
+        None => {
+            let mut new = NewInvitation::default();
+            (new.role, new.ttl) = (Some(args.role), Some(written(args.ttl)));
+            (new.uses, new.tls_names) = (args.uses, args.tls_name);
+            let it = client(&args.ask)?.invite(&new).await?;
+            let text = || {
+                Text::line(format!(
+                    "dui join {}",
+                    it.token.as_deref().unwrap_or_default()
+                ))
+            };
+            Screen::stdout().answer(args.json, &it, text)
+        }
+    }
+}
+
+async fn invitations(args: ShowArgs) -> Result<(), Failure> {
+    let (list, screen, clock) = (
+        client(&args.ask)?.invitations().await?,
+        Screen::stdout(),
+        args.times.clock(),
+    );
+    let mut table = Table::new(&["ID", "ROLE", "USED", "CREATED", "EXPIRES"]);
+    for it in &list.invitations {
+        let used = it
+            .uses
+            .map_or(it.used.to_string(), |most| format!("{} of {most}", it.used));
+        table.row(
+            [
+                it.id.clone(),
+                it.role.clone(),
+                used,
+                clock.show(&it.created_at),
+                clock.show(&it.expires_at),
+            ]
+            .map(Cell::from)
+            .into(),
+        );
+    }
+    screen.answer(args.json, &list, || table.render(screen.layout()))
+}
+
+pub(crate) async fn create_token(args: CreateArgs) -> Result<(), Failure> {
+    let (client, screen, mut new) = (client(&args.ask)?, Screen::stdout(), NewToken::default());
+    let TokenRights {
+        role,
+        name,
+        prefix,
+        service,
+    } = args.rights;
+    (new.name, new.role, new.ttl) = (name, role.as_str().into(), args.ttl.map(written));
+    (new.prefixes, new.services) = (prefix, service);
+    if let Some(path) = &args.out {
+        // The secret comes only once, so the file must be known to work.
+        create(path, "").map_err(Failure::failed)?;
+        let made = client
+            .create_token(&new)
+            .await
+            .inspect_err(|_| _ = fs::remove_file(path))?;
+        let (file, name) = (path.display(), made.name);
+        let saved = save(path, (made.token.unwrap_or_default() + "\n").as_bytes());
+        saved.map_err(|why| {
+            Failure::failed(format!(
+                "cannot write {file}: {why}; revoke {name}, and create it again"
+            ))
+        })?;
+        return Ok(screen.print(&Text::line(format!("the token {name} is in {file}")))?);
+    }
+    let cluster = client.this().await?.cluster;
+    let made = client.create_token(&new).await?;
+    screen.answer(args.json, &made, || {
+        Text::line(made.token.as_deref().unwrap_or_default())
+    })?;
+    if let Some(ticket) = made
+        .context
+        .and_then(|it| it.parse::<Ticket>().ok())
+        .filter(|_| !args.json)
+    {
+        let lacks_ca =
+            ticket.pin.is_none() && ticket.addresses.iter().any(|it| it.starts_with("https:"));
+        let is_word = cluster.starts_with(char::is_alphanumeric)
+            && cluster
+                .chars()
+                .all(|it| it.is_ascii_alphanumeric() || "._-".contains(it));
+        stderr::write(&format!(
+            "To use this token on another machine, run there:\n    dui context add {} {}{}\n",
+            if is_word { &cluster } else { "dui" },
+            ticket.text(),
+            if lacks_ca { " --ca-file ca.pem" } else { "" },
+        ));
+    }
+    Ok(())
+}
+
+pub(crate) async fn tokens(args: ShowArgs) -> Result<(), Failure> {
+    let (list, screen, clock) = (
+        client(&args.ask)?.tokens().await?,
+        Screen::stdout(),
+        args.times.clock(),
+    );
+    let mut table = Table::new(&["NAME", "ROLE", "EXPIRES", "LIMITS"]);
+    for it in &list.tokens {
+        let prefixes = it.prefixes.iter().map(|it| format!("prefix {it}"));
+        let limits: Vec<_> = prefixes
+            .chain(it.services.iter().map(|it| format!("service {it}")))
+            .collect();
+        let end = it
+            .expires_at
+            .as_ref()
+            .map_or("never".into(), |it| clock.show(it));
+        let limits = if limits.is_empty() {
+            "-".into()
+        } else {
+            limits.join(", ")
+        };
+        table.row(vec![
+            it.name.as_str().into(),
+            it.role.as_str().into(),
+            end.into(),
+            Cell::prose(limits),
+        ]);
+    }
+    screen.answer(args.json, &list, || table.render(screen.layout()))
+}
+
+pub(crate) async fn revoke_token(args: RevokeArgs) -> Result<(), Failure> {
+    let rollout = client(&args.ask)?.revoke_token(&args.which).await?;
+    let text = match [&rollout.waiting[..], &rollout.absent].concat().as_slice() {
+        [] => format!("{} is revoked on all nodes", args.which),
+        late => format!(
+            "{} is revoked. These nodes may accept it until they reach the managers: {}",
+            args.which,
+            some_of(late)
+        ),
+    };
+    Screen::stdout().answer(args.json, &rollout, || Text::line(text))
+}
+
+pub(crate) async fn ca(ask: &Ask) -> Result<(), Failure> {
+    let ca = client(ask)?.protection().await?.ca;
+    let ca = ca.ok_or_else(|| Failure::failed("only a cluster of \"dui init\" has an authority of its own: use the one that has signed --tls-cert"))?;
+    Ok(Screen::stdout().print(&ca.lines().map(Text::line).collect())?)
+}
+
+pub(super) fn some_of(names: &[String]) -> String {
+    match names.split_at_checked(NAMES_MAX) {
+        Some((some, more @ [_, ..])) => format!("{} and {} more", some.join(", "), more.len()),
+        _ => names.join(", "),
+    }
+}
+
+fn written(time: Duration) -> String {
+    format!("{}ms", time.as_millis())
+}

@@ -1,0 +1,193 @@
+//! Enrol: `dui init` and `dui join`. Both are `dui run` with one more setting.
+
+mod systemd;
+
+use std::env;
+use std::fs::File;
+use std::io::{self, Write};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use dui::Config;
+use dui::files::access::unreadable;
+use dui::files::text_file;
+use dui::host::awaits_backup;
+use dui::host::home::Home;
+use dui_api::trust::{BadTicket, Kind, Ticket};
+use dui_client::{Client, Error, NewInvitation};
+use futures_util::FutureExt;
+use tokio::time::sleep;
+use zeroize::Zeroizing;
+
+use crate::args::{Address, InitArgs, JoinArgs, RunArgs};
+use crate::failure::Failure;
+use crate::run::{Then, run};
+use crate::screen::Screen;
+use crate::settings::Way;
+use crate::text::Text;
+use crate::{ask, backup, stderr};
+
+const FILE_BYTES_MAX: u64 = 64 << 10;
+const PAUSE: Duration = Duration::from_millis(100);
+
+pub(crate) async fn init(args: InitArgs) -> Result<u8, Failure> {
+    let way = if args.restore.is_some() {
+        Way::Restore(args.secrets)
+    } else {
+        Way::Init
+    };
+    let then: Then = Box::new(move |at| welcome(at, args.restore, args.systemd).boxed_local());
+    match args.systemd {
+        true => then(systemd::hand_over(args.run.flags, way, "manager").await?)
+            .await
+            .map(|()| 0),
+        false => run(by(args.run, way), Some(then)).await,
+    }
+}
+
+pub(crate) async fn join(args: JoinArgs) -> Result<u8, Failure> {
+    let given = args.token.filter(|it| !it.is_empty());
+    let token = match (given.as_deref(), &args.join_token_file) {
+        (Some("-"), _) => read(Path::new("stdin"), Ok(io::stdin()))?,
+        (Some(token), _) => Zeroizing::new(token.into()),
+        (None, Some(path)) => read(path, File::open(path))?,
+        (None, None) => {
+            return Err(Failure::usage(
+                "there is no token: run the line that \"dui invite\" prints on a manager",
+            ));
+        }
+    };
+    let ticket = token.parse::<Ticket>();
+    if let Err(mut problems) = Config::new().join_token(&token).check() {
+        if ticket == Err(BadTicket::Foreign) {
+            problems.push(
+                "in a cluster with its own key files, pass an address to \"dui run --join HOST\""
+                    .into(),
+            );
+        }
+        return Err(Failure::usage(problems.join("\n")));
+    }
+    if let (Some(typed), Ok(ticket)) = (given.filter(|it| it != "-"), &ticket) {
+        let Err(error) = hide(&typed, ticket);
+        return Err(Failure::failed(format!(
+            "cannot hide the token from other users: {error}; pass it with --join-token-file"
+        )));
+    }
+    let role = if ticket.is_ok_and(|it| it.kind == Kind::Manager) {
+        "manager"
+    } else {
+        "worker"
+    };
+    match args.systemd {
+        true => systemd::hand_over(args.run.flags, Way::Join(token), role)
+            .await
+            .map(|_| 0),
+        false => run(by(args.run, Way::Join(token)), None).await,
+    }
+}
+
+fn by(args: RunArgs, way: Way) -> RunArgs {
+    RunArgs {
+        flags: args.flags.by(way),
+        ..args
+    }
+}
+
+/// The file may have the whole line of `dui invite`, and comments.
+fn read(path: &Path, file: io::Result<impl io::Read>) -> Result<Zeroizing<String>, Failure> {
+    let text = file.and_then(|it| text_file::read(it, FILE_BYTES_MAX));
+    let text = text.map_err(|error| {
+        Failure::usage(format!(
+            "cannot read {}: {}",
+            path.display(),
+            unreadable(path, &error)
+        ))
+    })?;
+    let lines = text
+        .split(['\n', '\r'])
+        .filter_map(|it| it.split('#').next());
+    let words = lines
+        .flat_map(str::split_whitespace)
+        .filter(|it| !["sudo", "dui", "join", "--systemd"].contains(it));
+    Ok(Zeroizing::new(words.collect()))
+}
+
+/// Starts this process anew, with the token on stdin. `ps` shows the arguments to everybody, and
+/// the commands of the node would inherit a variable.
+fn hide(typed: &str, ticket: &Ticket) -> io::Result<std::convert::Infallible> {
+    let (stdin, mut pipe) = io::pipe()?;
+    pipe.write_all(ticket.text().as_bytes())?;
+    drop(pipe);
+    let mut args = env::args_os();
+    let name = args.next().unwrap_or_default();
+    let mut command = Command::new(env::current_exe().unwrap_or_else(|_| name.clone().into()));
+    command
+        .arg0(name)
+        .args(args.filter(|it| it != typed))
+        .arg("-");
+    Err(command.env_remove("DUI_JOIN_TOKEN").stdin(stdin).exec())
+}
+
+/// Restores the backup, and prints the lines for other hosts as long as none has joined.
+async fn welcome(
+    mut at: SocketAddr,
+    backup: Option<PathBuf>,
+    is_service: bool,
+) -> Result<(), Failure> {
+    if !at.ip().is_loopback() {
+        at = (Ipv4Addr::LOCALHOST, at.port()).into();
+    }
+    // The node may run in this very thread, which must not wait for it or for a file.
+    let apart = tokio::task::spawn_blocking(move || {
+        dui::runtime()?.block_on(async {
+            let client = ask::client_at(&[at.to_string()], &Address::default(), None)?;
+            // The same line restarts the node, also if the file is gone by then.
+let backup = backup.filter(|_| Home::at(Some(at)).is_none_or(|it| awaits_backup(&it.dir)));
+if let Some(file) = &backup { backup::restore_at(&client, file).await?; }
+let text = loop {
+                match lines(&client, backup.is_some(), is_service).await {
+                    Ok(text) => break text,
+                    Err(error) if error.may_pass() && !is_service => sleep(PAUSE).await,
+                    Err(error) => break Text::line(format!("There are no lines for other hosts ({error}). \"dui invite\" prints them.")),
+                }
+            };
+            if let Err(error) = Screen::stdout().print(&text) {
+                stderr::write(&format!("dui: cannot print the lines for other hosts: {error}; run \"dui invite\"\n"));
+            }
+            Ok(())
+        })
+    });
+    apart
+        .await
+        .map_err(|error| Failure::failed(error.to_string()))?
+}
+
+async fn lines(client: &Client, is_restored: bool, is_service: bool) -> Result<Text, Error> {
+    if !is_restored && client.invitations().await?.hosts > 1 {
+        return Ok(Text::line(
+            "This cluster exists already. \"dui invite\" prints a line for a new host.",
+        ));
+    }
+    let line = async |role: &str| {
+        let mut new = NewInvitation::default();
+        new.role = Some(role.into());
+        let token = client.invite(&new).await?.token.unwrap_or_default();
+        Ok::<_, Error>(format!(
+            "    dui join {token}{}",
+            if is_service { " --systemd" } else { "" }
+        ))
+    };
+    let lines = [
+        "To add a manager, run this on its host. With three managers, one can fail:",
+        &line("manager").await?,
+        "To add a worker:",
+        &line("worker").await?,
+        "Both lines are secrets, and last 24 hours. \"dui invite\" prints new ones.",
+        "No backup has the secrets of the cluster. Save them once, away from the managers:",
+        "    dui backup --secrets dui.secrets",
+    ];
+    Ok(lines.into_iter().map(Text::line).collect())
+}

@@ -1,0 +1,119 @@
+//! Systemd: sets up the data directory of dui.service, and starts that service.
+//!
+//! This command founds or joins, and not the service. So the operator sees each error, and no token
+//! is written to a file or to the journal.
+
+use std::fmt::Write;
+use std::fs::{self, Permissions};
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::os::unix::fs::{PermissionsExt, chown};
+use std::path::Path;
+use std::process::Command;
+
+use clap::CommandFactory;
+use dui::Server;
+use dui::files::save::save;
+use dui::host::home::Home;
+use nix::unistd::geteuid;
+
+use crate::args::Cli;
+use crate::failure::Failure;
+use crate::screen::Screen;
+use crate::settings::{Flags, Loaded, Way, load_for};
+use crate::text::Text;
+
+const UNIT: &str = "dui.service";
+const DATA: &str = "/var/lib/dui";
+const SETTINGS: &str = "/etc/dui/dui.toml";
+const DROP_INS: &str = "/etc/systemd/system/dui.service.d";
+
+/// Returns the address of the node's client port.
+pub(super) async fn hand_over(flags: Flags, way: Way, role: &str) -> Result<SocketAddr, Failure> {
+    if systemctl("cat").is_err() {
+        return Err(Failure::config(format!(
+            "--systemd needs {UNIT}: install the Debian package, or leave out --systemd"
+        )));
+    }
+    if !geteuid().is_root() {
+        return Err(Failure::config(
+            "--systemd needs root: run the line with sudo",
+        ));
+    }
+    let flags = flags.by(way).or("role", role).or("data-dir", DATA);
+    let loaded = load_for(&flags, Some(Path::new(SETTINGS)), Cli::command)
+        .map_err(|it| Failure::config(it.join("\n")))?;
+    let was_running = systemctl("is-active").is_ok();
+    systemctl("stop")?;
+    if let Err(problem) = set_up(&loaded).await {
+        if was_running {
+            _ = systemctl("start");
+        }
+        return Err(Failure::config(problem));
+    }
+    // `enable` also makes systemd read the drop-in.
+    systemctl("enable")?;
+    systemctl("start")?;
+    Screen::stdout().print(&Text::line(format!(
+        "{UNIT} runs this {role}. \"journalctl -u dui\" shows its log."
+    )))?;
+    let usual = (Ipv4Addr::LOCALHOST, loaded.settings.client_port.value.0).into();
+    Ok(Home::at(None).map_or(usual, |it| it.address))
+}
+
+async fn set_up(loaded: &Loaded) -> Result<(), String> {
+    // When systemd finds the directory with another owner, it gives all files to the service's user.
+    match chown(DATA, Some(0), Some(0)) {
+        Err(why) if why.kind() != io::ErrorKind::NotFound => {
+            return Err(format!("cannot take over {DATA}: {why}"));
+        }
+        _ => Server::set_up(loaded.config.clone()).await?,
+    }
+    let file = Path::new(DROP_INS).join("host.conf");
+    let written = fs::create_dir_all(DROP_INS)
+        .and_then(|()| save(&file, drop_in(loaded.variables()).as_bytes()));
+    written
+        .and_then(|()| fs::set_permissions(&file, Permissions::from_mode(0o644)))
+        .map_err(|why| format!("cannot write {}: {why}", file.display()))
+}
+
+fn drop_in(variables: impl Iterator<Item = (String, String)>) -> String {
+    let mut text = format!(
+        "# The flags of \"dui init\" or \"dui join\". They win over {SETTINGS}.\n[Service]\n"
+    );
+    for (name, value) in variables {
+        _ = write!(text, "Environment=\"{name}=");
+        for it in value.chars() {
+            _ = match it {
+                '%' => write!(text, "%%"),
+                '"' | '\\' | ..' ' => write!(text, "\\x{:02x}", it as u32),
+                _ => write!(text, "{it}"),
+            };
+        }
+        text.push_str("\"\n");
+    }
+    text
+}
+
+fn systemctl(verb: &str) -> Result<(), Failure> {
+    let why = match Command::new("systemctl").args([verb, UNIT]).output() {
+        Ok(done) if done.status.success() => return Ok(()),
+        Ok(done) => String::from_utf8_lossy(&done.stderr).trim().into(),
+        Err(error) => error.to_string(),
+    };
+    Err(Failure::failed(format!("systemctl {verb} {UNIT}: {why}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_stays_text_in_the_unit() {
+        let text = drop_in([("DUI_TAG".into(), "a=%h \"é\\\nUser=root".into())].into_iter());
+        assert_eq!(
+            text.lines().last(),
+            Some(r#"Environment="DUI_TAG=a=%%h \x22é\x5c\x0aUser=root""#)
+        );
+    }
+}

@@ -1,0 +1,313 @@
+//! Keeper: renews the certificate and the cluster keys of a running node.
+
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use dui_api::App;
+use dui_api::trust::{Enrolment, Grant};
+use dui_client::{Code, Error};
+use dui_node::Handle;
+use dui_node::core::MemberState;
+use dui_node::kv::roster::{Host, Renewal, Sight};
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::managers;
+use super::papers::{Papers, keyring};
+use super::setup::{Settled, host_name};
+use crate::config::Config;
+
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// A renewal that has failed for this long is a condition.
+const FAILING_MAX: Duration = Duration::from_secs(10);
+
+pub(crate) struct Keeper {
+    app: App,
+    node: Handle,
+    papers: watch::Sender<Papers>,
+    /// What is on the disk: the step of the rotation, and whether the host is listed.
+    stored: (watch::Sender<u64>, watch::Sender<bool>),
+    /// Why the papers are not on the disk.
+    unstored: watch::Sender<Option<String>>,
+    /// Those of the token, if this start has one. They may be newer than the stored ones.
+    urls: Vec<String>,
+    /// What a manager adds to its certificate.
+    tls_names: Vec<String>,
+    allows_tls12: bool,
+}
+
+impl Keeper {
+    /// Puts the certificate and the tokens to use.
+    pub(crate) async fn new(
+        host: Settled,
+        config: &Config,
+        app: &App,
+        node: &Handle,
+    ) -> Result<Self, String> {
+        let Settled {
+            papers,
+            grant,
+            bulletin,
+            ..
+        } = host;
+        let stored = (
+            watch::Sender::new(grant.standing.step),
+            watch::Sender::new(papers.is_listed),
+        );
+        app.use_issued_tls(papers.tls(&grant, config.http.allow_tls12)?);
+        let enrolment = Enrolment {
+            ca: grant.ca,
+            secrets: grant.secrets,
+            certificate_life: config.http.certificate_life,
+            has_saved_secrets: papers.has_saved_secrets,
+            step: stored.0.subscribe(),
+            is_listed: stored.1.subscribe(),
+        };
+        app.enrol(enrolment, &papers.local_token());
+        app.recall_tokens(bulletin).await;
+        let url = config.http.advertise_client_url.as_deref();
+        let advertised = url.and_then(|it| {
+            Some(
+                it.split_once("//")?
+                    .1
+                    .rsplit_once(':')?
+                    .0
+                    .trim_matches(['[', ']'])
+                    .into(),
+            )
+        });
+        Ok(Self {
+            app: app.clone(),
+            node: node.clone(),
+            papers: watch::Sender::new(papers),
+            stored,
+            unstored: watch::Sender::default(),
+            urls: config
+                .http
+                .ticket()
+                .iter()
+                .flat_map(|it| it.addresses.clone())
+                .collect(),
+            tls_names: advertised
+                .into_iter()
+                .chain([host_name().to_string()])
+                .collect(),
+            allows_tls12: config.http.allow_tls12,
+        })
+    }
+
+    pub(crate) fn pin(&self) -> Vec<u8> {
+        self.papers.borrow().pin.clone()
+    }
+
+    /// Returns the reason if the host is expelled, or `None` when the node has stopped.
+    pub(crate) async fn run(
+        self,
+        ports: watch::Receiver<(SocketAddr, SocketAddr)>,
+    ) -> Option<String> {
+        let changes = self.papers.subscribe();
+        tokio::select! {
+            expelled = self.renew_always(ports) => expelled,
+            _ = self.store_always(changes) => None,
+        }
+    }
+
+    async fn renew_always(
+        &self,
+        ports: watch::Receiver<(SocketAddr, SocketAddr)>,
+    ) -> Option<String> {
+        let (consistent, mut bulletins) = (self.node.consistent(), self.app.bulletins());
+        let (began, mut renewal) = (
+            Instant::now(),
+            Renewal::new(getrandom::u64().unwrap_or_default()),
+        );
+        let (mut told, mut failing) = (Host::default(), None::<(Instant, String)>);
+        loop {
+            let (this, port) = (self.node.this().await.ok()?.member, ports.borrow().0);
+            let said = Host {
+                name: this.name.to_string(),
+                node: this.id.to_string(),
+                ip: this.address.ip().to_string(),
+                client_port: port.port().into(),
+                peer_port: this.address.port().into(),
+                tls_names: self.tls_names.clone(),
+                ..Host::default()
+            };
+            let bulletin = bulletins.borrow_and_update().clone().unwrap_or_default();
+            self.note_managers(&bulletin.managers);
+            let (leader, grant) = (consistent.leader(Duration::ZERO).await.ok(), self.grant());
+            let sight = Sight {
+                now: began.elapsed(),
+                cluster: leader
+                    .and(consistent.header().await)
+                    .map(|it| it.cluster_id),
+                announced: bulletin.step,
+                has_moved: said != told,
+                life: Duration::from_millis(grant.life_ms),
+            };
+            if this.state != MemberState::Left && renewal.is_due(&sight) {
+                told = said.clone();
+                let source = if port.ip().is_unspecified() && is_own(this.address.ip()) {
+                    this.address.ip()
+                } else {
+                    port.ip()
+                };
+                let outcome = match self.ask(said, source).await {
+                    Ok(new) => self.take(new, &grant, leader.is_some()).await,
+                    Err(errors) if errors.iter().any(|it| it.is(Code::Expelled)) => {
+                        return Some(managers::explain(&errors));
+                    }
+                    Err(errors) => Err(managers::explain(&errors)),
+                };
+                renewal.asked(
+                    &Sight {
+                        now: began.elapsed(),
+                        ..sight
+                    },
+                    outcome == Ok(true),
+                );
+                failing = outcome
+                    .err()
+                    .map(|why| (failing.map_or_else(Instant::now, |it| it.0), why));
+            }
+            let lasting = failing.as_ref().filter(|it| it.0.elapsed() >= FAILING_MAX);
+            self.node.note_not_renewed(
+                lasting
+                    .map(|it| &*it.1)
+                    .or(self.unstored.borrow().as_deref()),
+            );
+            tokio::select! {
+                () = sleep(LOOK_EVERY) => {}
+                () = consistent.other_leader(leader) => {}
+                _ = bulletins.changed() => {}
+            }
+        }
+    }
+
+    fn grant(&self) -> Grant {
+        self.papers.borrow().grant.clone().unwrap_or_default()
+    }
+
+    fn note_managers(&self, managers: &[Host]) {
+        if !managers.is_empty() && self.papers.borrow().managers != managers {
+            self.papers.send_modify(|it| it.managers = managers.into());
+        }
+    }
+
+    async fn ask(&self, said: Host, source: IpAddr) -> Result<Grant, Vec<Error>> {
+        let (mut papers, me) = (self.papers.borrow().clone(), self.grant().standing.host);
+        let knock = papers
+            .knock(said)
+            .map_err(|why| vec![Error::BadCertificate(why)])?;
+        let mut own = None;
+        if me.is_manager {
+            match self
+                .app
+                .knock(knock.clone())
+                .await
+                .map_err(|it| vec![Error::Problem(it)])?
+            {
+                grant if grant.bulletin.is_some() => return Ok(grant),
+                grant => own = Some(grant),
+            }
+        }
+        let members = self.node.members().await.unwrap_or_default();
+        let is_alive = |host: &Host| {
+            host.node.parse().is_ok_and(|id| {
+                members
+                    .iter()
+                    .any(|it| it.id == id && it.state == MemberState::Alive)
+            })
+        };
+        // Each host has an order of its own, which spreads the work.
+        papers.managers.sort_by_cached_key(|it| {
+            (
+                !is_alive(it),
+                *blake3::hash([&*me.id, &it.id].concat().as_bytes()).as_bytes(),
+            )
+        });
+        let others = papers
+            .managers
+            .iter()
+            .filter(|it| it.id != me.id)
+            .filter_map(Host::client_address);
+        let mut urls = Vec::new();
+        for url in others
+            .map(|at| format!("https://{at}"))
+            .chain(self.urls.clone())
+        {
+            if !urls.contains(&url) {
+                urls.push(url);
+            }
+        }
+        match (managers::ask(&urls, &papers.pin, source, &knock).await, own) {
+            (Err(errors), Some(own)) if !errors.iter().any(managers::is_final) => Ok(own),
+            (theirs, _) => theirs,
+        }
+    }
+
+    /// Returns whether a leader has confirmed the grant.
+    async fn take(&self, mut new: Grant, old: &Grant, is_led: bool) -> Result<bool, String> {
+        let (bulletin, papers) = (new.bulletin.take(), self.papers.borrow().clone());
+        self.app
+            .use_issued_tls(papers.tls(&new, self.allows_tls12)?);
+        if new.standing.step < old.standing.step || !papers.is_listed && bulletin.is_none() {
+            return Ok(false);
+        }
+        let keys = keyring(&new.keys)?;
+        let are_new = !self.node.has_keys(&keys);
+        if are_new {
+            tracing::info!(target: "dui", event = "keys_changed", keys = keys.describe());
+            self.node
+                .replace_keys(keys)
+                .await
+                .map_err(|error| error.to_string())?;
+        }
+        self.papers
+            .send_modify(|it| (it.grant, it.is_listed) = (Some(new), true));
+        if !is_led && (are_new || bulletin.is_some()) {
+            let managers = bulletin
+                .as_ref()
+                .map_or(&papers.managers, |it| &it.managers);
+            self.node
+                .contact(
+                    "managers",
+                    managers.iter().filter_map(Host::peer_address).collect(),
+                )
+                .await;
+        }
+        Ok(bulletin.is_some())
+    }
+
+    /// Apart from the renewal, so that a bad disk does not cost the node its place in the cluster.
+    async fn store_always(&self, mut changes: watch::Receiver<Papers>) -> Option<()> {
+        loop {
+            let pause = if self.unstored.borrow().is_some() {
+                LOOK_EVERY
+            } else {
+                Duration::MAX
+            };
+            _ = timeout(pause, changes.changed()).await;
+            let (papers, files) = (
+                changes.borrow_and_update().clone(),
+                self.node.small_files()?,
+            );
+            let (step, is_listed) = (papers.grant.as_ref()?.standing.step, papers.is_listed);
+            let written = spawn_blocking(move || papers.write(&files)).await.ok()?;
+            if written.is_ok() {
+                self.stored.0.send_replace(step);
+                self.stored.1.send_replace(is_listed);
+            }
+            self.unstored.send_replace(
+                written
+                    .err()
+                    .map(|why| format!("the keys cannot be stored: {why}")),
+            );
+        }
+    }
+}
+
+fn is_own(ip: IpAddr) -> bool {
+    std::net::UdpSocket::bind((ip, 0)).is_ok()
+}

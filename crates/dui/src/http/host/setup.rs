@@ -1,0 +1,451 @@
+//! Setup: founds a cluster or joins one, and completes the settings from what the host has.
+//!
+//! [`Host::find`] runs before the ports are opened, and [`Host::settle`] after that. So a mistake
+//! in the settings uses up no invitation.
+
+use std::env;
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
+
+use dui_api::trust::{Grant, Kind, Secrets, Ticket, TlsKey, digest, id_of, pem, random};
+use dui_client::Error;
+use dui_node::core::{ManagersKeys, NodeName, Role};
+use dui_node::kv::roster::{self, Bulletin, Standing};
+use dui_node::{Location, PeerPlace, Place, Port, Reserved};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep};
+
+use super::home::{CA_FILE, TOKEN_FILE};
+use super::managers;
+use super::papers::{Chosen, Papers, keyring, read_secrets};
+use crate::config::{Config, PAPERS, Way};
+
+/// For how long a join tries again, as during an election.
+const JOIN_MAX: Duration = Duration::from_secs(8);
+const JOIN_PAUSE: Duration = Duration::from_millis(200);
+
+/// A data directory with papers, or one that is to get them. It is locked.
+pub(crate) struct Host {
+    dir: PathBuf,
+    reserved: Reserved,
+    papers: Option<Papers>,
+    /// The peers that the operator has named.
+    peers: Vec<PeerPlace>,
+}
+
+/// A host that has its grant.
+pub(crate) struct Settled {
+    pub(super) papers: Papers,
+    pub(super) grant: Grant,
+    /// Only just after a join.
+    pub(super) bulletin: Option<Bulletin>,
+    pub(crate) managers_keys: ManagersKeys,
+}
+
+/// The data directory of `dui init` and `dui join`, if they are given none.
+fn default_dir() -> Result<PathBuf, String> {
+    let variable = |name| {
+        env::var_os(name)
+            .map(PathBuf::from)
+            .filter(|it| it.is_absolute())
+    };
+    let of_root = || nix::unistd::geteuid().is_root().then(|| "/var/lib".into());
+    let state = variable("XDG_STATE_HOME")
+        .or_else(of_root)
+        .or_else(|| Some(variable("HOME")?.join(".local/state")));
+    Ok(state
+        .ok_or("this user has no home directory: pass --data-dir")?
+        .join("dui"))
+}
+
+impl Host {
+    /// `None` if the operator keeps the keys. Otherwise sets what the choice of an address needs.
+    pub(crate) async fn find(config: &mut Config) -> Result<Option<Self>, String> {
+        if config.node.data_dir.is_none() && config.http.way.is_none() {
+            return Ok(None);
+        }
+        let mut own = config.clone();
+        let host;
+        (host, *config) = apart(move || Ok((Self::open(&mut own)?, own))).await?;
+        Ok(host)
+    }
+
+    fn open(config: &mut Config) -> Result<Option<Self>, String> {
+        if !config.is_enrolled() {
+            return Ok(None);
+        }
+        refuse_own_keys(config)?;
+        let dir = config.node.data_dir.clone().map_or_else(default_dir, Ok)?;
+        let reserved = Reserved::open(&dir).map_err(|error| error.to_string())?;
+        let papers = usable(
+            Papers::read(&dir)?,
+            config.http.way.as_ref(),
+            reserved.has_cluster,
+        );
+        let papers = papers.map_err(|why| format!("data directory {} {why}", dir.display()))?;
+        let granted = papers.as_ref().and_then(|it| it.grant.as_ref());
+        let is_invited = config
+            .http
+            .ticket()
+            .is_none_or(|it| it.kind == Kind::Manager);
+        set_role(
+            config,
+            granted.map_or(is_invited, |it| it.standing.host.is_manager),
+        )?;
+
+        let peers = config.join.clone();
+        let urls = config
+            .http
+            .ticket()
+            .into_iter()
+            .flat_map(|it| &it.addresses);
+        let ways: Vec<PeerPlace> = urls
+            .filter_map(|it| it.rsplit("//").next()?.parse().ok())
+            .collect();
+        let is_home =
+            |it: &PeerPlace| matches!(it.host, dui_node::Host::Address(ip) if ip.is_loopback());
+        if !config.chosen.contains("bind") {
+            config.node.bind = match ways.iter().any(is_home) {
+                true => IpAddr::from(Ipv4Addr::LOCALHOST).into(),
+                false => Place::Auto,
+            };
+        }
+        // Until the grant is there: the route to a manager chooses the address, which needs a key.
+        config.join.extend(ways);
+        config.node.keys = keyring(&[random()?.into()])?;
+        config.node.data_dir = Some(dir.clone());
+        if let Some(papers) = &papers {
+            recall(&papers.chosen, config);
+            config.join.extend(peers_of(papers));
+        }
+        Ok(Some(Self {
+            dir,
+            reserved,
+            papers,
+            peers,
+        }))
+    }
+
+    /// Gets a grant if the host has none, stores it, and sets the keys and the names.
+    pub(crate) async fn settle(
+        mut self,
+        config: &mut Config,
+        location: &Location,
+    ) -> Result<Settled, String> {
+        let said = roster::Host {
+            name: config
+                .node
+                .name
+                .clone()
+                .unwrap_or_else(host_name)
+                .to_string(),
+            ip: location.advertise().to_string(),
+            ..roster::Host::default()
+        };
+        let mut papers = match (self.papers.take(), config.http.ticket()) {
+            (Some(papers), _) if papers.grant.is_some() => papers,
+            (begun, Some(ticket)) => self.join(begun, ticket, said, config, location).await?,
+            (_, None) => {
+                let config = config.clone();
+                apart(move || found(&config, said)).await?
+            }
+        };
+        let bulletin = papers.grant.as_mut().and_then(|it| it.bulletin.take());
+        let grant = papers.grant.clone().unwrap_or_default();
+        papers.chosen = chosen(config);
+        self.store(&papers).await?;
+
+        if config.chosen.contains("cluster") && config.node.cluster.as_str() != grant.cluster {
+            return Err(format!(
+                "this host belongs to the cluster '{}': leave out --cluster",
+                grant.cluster
+            ));
+        }
+        set_role(config, grant.standing.host.is_manager)?;
+        let node = &mut config.node;
+        node.cluster = grant
+            .cluster
+            .parse()
+            .map_err(|why| format!("the name of the cluster: {why}"))?;
+        node.name = node
+            .name
+            .take()
+            .or_else(|| grant.standing.host.name.parse().ok());
+        // Once the cluster exists, a manager that has lost its log must not found another.
+        node.expect = (!papers.is_listed && !papers.restores).then_some(1);
+        // Before the restore, this manager cannot know which keys an expelled host has.
+        if papers.is_listed || !papers.restores {
+            node.keys = keyring(&grant.keys)?;
+        }
+        config.join = self.peers.into_iter().chain(peers_of(&papers)).collect();
+        let managers_keys = ManagersKeys::parse(&grant.managers_key).map_err(|it| it.1)?;
+        Ok(Settled {
+            papers,
+            grant,
+            bulletin,
+            managers_keys,
+        })
+    }
+
+    async fn join(
+        &self,
+        begun: Option<Papers>,
+        ticket: &Ticket,
+        said: roster::Host,
+        config: &Config,
+        location: &Location,
+    ) -> Result<Papers, String> {
+        let mut may_be_listed = begun.is_some();
+        let mut papers = begun.map_or_else(|| Papers::new(ticket.pin.unwrap_or_default()), Ok)?;
+        self.store(&papers).await?;
+        let mut knock = papers.knock(said)?;
+        (knock.invitation, knock.may_rename) = (ticket.secret.into(), config.node.name.is_none());
+        let until = Instant::now() + JOIN_MAX;
+        let grant = loop {
+            let errors =
+                match managers::ask(&ticket.addresses, &papers.pin, location.bind().ip(), &knock)
+                    .await
+                {
+                    Ok(grant) => break grant,
+                    Err(errors) => errors,
+                };
+            may_be_listed |= errors
+                .iter()
+                .any(|it| it.may_pass() && !matches!(it, Error::Unreachable { .. }));
+            if errors.iter().any(Error::may_pass) && Instant::now() < until {
+                sleep(JOIN_PAUSE).await;
+                continue;
+            }
+            let (is_final, files) = (errors.iter().any(managers::is_final), self.reserved.files());
+            if is_final || !may_be_listed {
+                _ = spawn_blocking(move || files.remove(PAPERS)).await;
+            }
+            let remedy = if is_final {
+                ""
+            } else {
+                "\nrun the same line again when this host reaches a manager with a leader, or get a new one from \"dui invite\""
+            };
+            return Err(format!(
+                "cannot join: {}{remedy}",
+                managers::explain(&errors)
+            ));
+        };
+        let off = Duration::from_millis(grant.made_ms.abs_diff(now_ms()));
+        if off > config.node.clock_ahead_max {
+            tracing::warn!(
+                target: "dui", event = "clock_differs", by_s = off.as_secs(),
+                remedy = "set the clock of this host or of the manager: the ends of tokens and certificates depend on it",
+            );
+        }
+        papers
+            .managers
+            .extend(grant.bulletin.iter().flat_map(|it| it.managers.clone()));
+        (papers.grant, papers.is_listed) = (Some(grant), true);
+        Ok(papers)
+    }
+
+    /// Writes only what differs, so a full disk does not prevent a restart.
+    async fn store(&self, papers: &Papers) -> Result<(), String> {
+        let (files, papers, dir) = (self.reserved.files(), papers.clone(), self.dir.clone());
+        let write = move |dir: &Path| {
+            if Papers::read(dir).ok().flatten().as_ref() != Some(&papers) {
+                papers.write(&files)?;
+            }
+            let derived = papers.grant.iter().flat_map(|it| {
+                [
+                    (CA_FILE, pem("CERTIFICATE", &it.ca)),
+                    (TOKEN_FILE, papers.local_token() + "\n"),
+                ]
+            });
+            for (name, text) in derived {
+                if !files
+                    .read(name, 4 << 10)
+                    .is_ok_and(|it| it.as_deref() == Some(text.as_bytes()))
+                {
+                    files.replace(name, text.into())?;
+                }
+            }
+            std::io::Result::Ok(())
+        };
+        apart(move || write(&dir).map_err(|why| format!("cannot write to data directory {}: {why}; run the same line again when it works", dir.display()))).await
+    }
+}
+
+/// The papers with which this start goes on. The error continues "data directory DIR".
+fn usable(
+    papers: Option<Papers>,
+    way: Option<&Way>,
+    has_cluster: bool,
+) -> Result<Option<Papers>, String> {
+    const OTHER: &str = "belongs to another cluster: pass another --data-dir, or remove this one if that cluster no longer needs it";
+    let Some(papers) = papers else {
+        return if has_cluster {
+            Err(OTHER.into())
+        } else {
+            Ok(None)
+        };
+    };
+    let is_bound = papers.is_listed || has_cluster;
+    let host = papers.grant.as_ref().map(|it| &it.standing.host);
+    let problem = match (way, host) {
+        (None, None) => "has a join that did not finish: run the line with \"dui join\" again",
+        (Some(Way::Join(ticket)), _) if ticket.pin.is_some_and(|it| it == *papers.pin) => {
+            match host {
+                Some(host) if host.is_manager != (ticket.kind == Kind::Manager) => {
+                    "has a node of the other role: restart it with \"dui run --data-dir\", or pass another --data-dir"
+                }
+                _ => return Ok(Some(papers)),
+            }
+        }
+        (Some(_), _) if !is_bound => return Ok(None),
+        (Some(Way::Join(_)), _) => OTHER,
+        (Some(_), Some(host)) if !host.invitation.is_empty() => {
+            "has joined a cluster: restart its node with \"dui run --data-dir\", or pass another --data-dir for a new cluster"
+        }
+        (Some(Way::Restore(_)), _) if !papers.restores => {
+            "has a cluster: a restore needs an empty one"
+        }
+        _ => return Ok(Some(papers)),
+    };
+    Err(problem.into())
+}
+
+/// The papers of the first manager, which grants them to itself.
+fn found(config: &Config, said: roster::Host) -> Result<Papers, String> {
+    let saved = match &config.http.way {
+        Some(Way::Restore(Some(path))) => read_secrets(path)?,
+        _ => Grant {
+            cluster: config.node.cluster.to_string(),
+            ..Grant::default()
+        },
+    };
+    let has_saved_secrets = saved.secrets.is_some();
+    let secrets = saved.secrets.map_or_else(Secrets::generate, Ok)?;
+    let papers = Papers::new(digest(secrets.ca()))?;
+    let host = roster::Host {
+        id: id_of(&papers.secret),
+        is_manager: true,
+        joined_ms: now_ms(),
+        ..said
+    };
+    let key = TlsKey::read(&papers.tls_key)?.public();
+    Ok(Papers {
+        grant: Some(secrets.grant(
+            saved.cluster,
+            Standing {
+                host,
+                ..saved.standing
+            },
+            &key,
+            config.http.certificate_life,
+        )?),
+        restores: matches!(config.http.way, Some(Way::Restore(_))),
+        has_saved_secrets,
+        ..papers
+    })
+}
+
+fn refuse_own_keys(config: &Config) -> Result<(), String> {
+    let flags = [
+        ("--key-file", config.key_file.is_some()),
+        ("DUI_KEY", config.node.keys.primary().is_some()),
+        ("--managers-key-file", config.managers_key_file.is_some()),
+        ("--insecure", config.node.insecure),
+        ("--api-insecure", config.http.api_insecure),
+    ];
+    flags.iter().find(|it| it.1).map_or(Ok(()), |(flag, _)| Err(format!("a host of \"dui init\" or \"dui join\" gets its keys and tokens from its cluster: leave out {flag}")))
+}
+
+fn set_role(config: &mut Config, is_manager: bool) -> Result<(), String> {
+    let role = if is_manager {
+        Role::Manager
+    } else {
+        Role::Worker
+    };
+    if config.chosen.contains("role") && config.node.role != role {
+        return Err(format!(
+            "this host can only be a {}: leave out --role. \"dui invite --role\" decides the role of a new host",
+            role.as_str()
+        ));
+    }
+    config.node.role = role;
+    Ok(())
+}
+
+fn chosen(Config { node, http, .. }: &Config) -> Chosen {
+    let port = |it: Port| it.asked.then_some(it.number.into());
+    Chosen {
+        name: node.name.as_ref().map(ToString::to_string),
+        bind: Some(node.bind.to_string()),
+        advertise: node.advertise.as_ref().map(ToString::to_string),
+        peer_port: port(node.peer_port),
+        client_port: port(http.client_port),
+        health_port: port(http.health_port),
+    }
+}
+
+/// Fills in the settings that this start does not have.
+fn recall(
+    earlier: &Chosen,
+    Config {
+        node, http, chosen, ..
+    }: &mut Config,
+) {
+    node.name = node
+        .name
+        .take()
+        .or_else(|| earlier.name.as_ref()?.parse().ok());
+    // The two belong together: a new `--bind` must not inherit the old `--advertise`.
+    if !chosen.contains("bind")
+        && let Some(Ok(bind)) = earlier.bind.as_deref().map(str::parse)
+    {
+        node.bind = bind;
+        node.advertise = node
+            .advertise
+            .take()
+            .or_else(|| earlier.advertise.as_ref()?.parse().ok());
+    }
+    let ports = [
+        (&mut node.peer_port, earlier.peer_port),
+        (&mut http.client_port, earlier.client_port),
+        (&mut http.health_port, earlier.health_port),
+    ];
+    for (port, earlier) in ports {
+        if !port.asked
+            && let Some(Ok(number)) = earlier.map(u16::try_from)
+        {
+            *port = Port {
+                number,
+                asked: true,
+            };
+        }
+    }
+}
+
+fn peers_of(papers: &Papers) -> impl Iterator<Item = PeerPlace> {
+    let own = id_of(&papers.secret);
+    let others = papers.managers.iter().filter(move |it| it.id != own);
+    others
+        .filter_map(roster::Host::peer_address)
+        .map(PeerPlace::from)
+}
+
+pub(super) fn host_name() -> NodeName {
+    let name = nix::unistd::gethostname()
+        .ok()
+        .and_then(|it| it.to_str()?.parse().ok());
+    name.unwrap_or_else(|| "host".parse().expect("it is a name"))
+}
+
+fn now_ms() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
+}
+
+async fn apart<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, String> + Send + 'static,
+) -> Result<T, String> {
+    spawn_blocking(work)
+        .await
+        .map_err(|error| error.to_string())?
+}

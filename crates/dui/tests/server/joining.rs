@@ -1,0 +1,361 @@
+//! Joining: clusters that keep their own keys, and what the files of a worker are worth.
+
+use std::fs;
+use std::time::Duration;
+
+use dui::{Config, MemberState, Role, Server};
+use dui_api::trust::{Grant, Kind, Knock, MANAGER_NAME, NODE_NAME, Ticket, TlsKey};
+use dui_client::{Client, Code, Error, NewInvitation, NewToken, WatchFilter};
+use dui_node::kv::roster::{Edit, Host, Invitation};
+use dui_node::service::roster::Wish;
+use prost::Message;
+
+use crate::place::{Place, eventually};
+
+const DAY: Duration = Duration::from_hours(24);
+
+fn config(place: &Place, name: &str) -> Config {
+    Config::new()
+        .isolated()
+        .name(name.parse().unwrap())
+        .data_dir(place.path(name))
+}
+
+async fn ready(config: Config) -> Server {
+    let server = Server::start(config).await.unwrap();
+    server.ready().await.unwrap();
+    server
+}
+
+async fn refusal(config: Config) -> String {
+    Server::start(config).await.unwrap_err().to_string()
+}
+
+fn url(server: &Server) -> String {
+    format!("https://{}", server.client_address())
+}
+
+/// It has the token for the commands of that host.
+fn client(server: &Server) -> Client {
+    let file = |name| fs::read_to_string(server.node().data_dir().unwrap().join(name)).unwrap();
+    let client = Client::new(&url(server))
+        .unwrap()
+        .with_ca(file("ca.pem").as_bytes());
+    client.unwrap().with_token(&file("local.token")).unwrap()
+}
+
+async fn token(admin: &Client, name: &str, ttl: Option<&str>) -> String {
+    let mut new = NewToken::default();
+    (new.name, new.role, new.ttl) = (name.into(), "admin".into(), ttl.map(String::from));
+    let token = admin.create_token(&new).await.unwrap().token.unwrap();
+    settled(admin).await;
+    token
+}
+
+async fn settled(admin: &Client) {
+    eventually("the rollout", async || {
+        admin
+            .rollout()
+            .await
+            .is_ok_and(|it| it.steps_left == 0 && it.waiting.is_empty())
+    })
+    .await;
+}
+
+async fn founded(place: &Place) -> (Server, String) {
+    let first = ready(config(place, "first").init()).await;
+    let line = first.invite(Role::Worker, DAY).await.unwrap();
+    (first, line)
+}
+
+/// The part of `host.papers` that a thief needs.
+#[derive(Message)]
+#[prost(skip_debug)]
+struct Stolen {
+    #[prost(bytes = "vec", tag = "1")]
+    secret: Vec<u8>,
+    #[prost(message, required, tag = "4")]
+    grant: Grant,
+}
+
+fn stolen(place: &Place, name: &str) -> Stolen {
+    Stolen::decode(&fs::read(place.path(name).join("host.papers")).unwrap()[24..]).unwrap()
+}
+
+async fn knock(at: &Server, knock: Knock) -> Result<Grant, Error> {
+    Ok(Grant::decode(client(at).visit(knock.encode_to_vec()).await?).unwrap())
+}
+
+#[tokio::test]
+async fn the_files_of_a_worker_yield_nothing_of_a_manager() {
+    let place = Place::new();
+    let (first, line) = founded(&place).await;
+    let worker = ready(config(&place, "root").join_token(&line)).await;
+    let (Stolen { secret, grant }, manager) =
+        (stolen(&place, "root"), stolen(&place, "first").grant);
+    let lie = Knock {
+        secret,
+        seal: grant.seal.clone(),
+        tls_key: TlsKey::read(&TlsKey::generate().unwrap()).unwrap().public(),
+        host: Host {
+            ip: "192.0.2.1".into(),
+            tls_names: vec![MANAGER_NAME.into(), "db.example".into()],
+            ..manager.standing.host
+        },
+        ..Knock::default()
+    };
+    let anew = Knock {
+        secret: vec![1; 32],
+        seal: Vec::new(),
+        invitation: line.parse::<Ticket>().unwrap().secret.into(),
+        ..lie.clone()
+    };
+    for got in [
+        grant.clone(),
+        knock(&first, lie.clone()).await.unwrap(),
+        knock(&first, anew).await.unwrap(),
+    ] {
+        assert!(got.secrets.is_none() && !got.managers_key.contains("private"));
+        let der = rustls::pki_types::CertificateDer::from(got.certificate);
+        let certificate = webpki::EndEntityCert::try_from(&der).unwrap();
+        let has = |name: &str| {
+            certificate
+                .verify_is_valid_for_subject_name(&name.try_into().unwrap())
+                .is_ok()
+        };
+        assert_eq!(
+            [NODE_NAME, MANAGER_NAME, "db.example", "192.0.2.1"].map(has),
+            [true, false, false, false]
+        );
+    }
+    let mut promoted = grant.standing;
+    promoted.host.is_manager = true;
+    for seal in [
+        [&grant.seal[..32], &promoted.encode_to_vec()].concat(),
+        manager.seal,
+    ] {
+        assert!(
+            knock(
+                &first,
+                Knock {
+                    seal,
+                    ..lie.clone()
+                }
+            )
+            .await
+            .is_err_and(|it| it.is(Code::BadInvitation))
+        );
+    }
+
+    // Not even with the token of an administrator who has passed through it.
+    let admin = token(&client(&first), "admin", None).await;
+    let through = client(&worker).with_token(&admin).unwrap();
+    assert!(
+        through
+            .invite(&NewInvitation::default())
+            .await
+            .unwrap_err()
+            .is(Code::NotAManager)
+    );
+    let invite = Some(Edit::Invite(Invitation::default()));
+    assert!(
+        worker
+            .consistent()
+            .with_token(&admin)
+            .roster(invite, Wish::Bulletin)
+            .await
+            .unwrap_err()
+            .denial()
+            .is_some()
+    );
+    assert!(
+        worker
+            .consistent()
+            .roster(None, Wish::Invitations)
+            .await
+            .unwrap_err()
+            .denial()
+            .is_some()
+    );
+
+    // A joiner that finds the worker at a manager's address breaks off the handshake.
+    let ticket: Ticket = first
+        .invite(Role::Manager, DAY)
+        .await
+        .unwrap()
+        .parse()
+        .unwrap();
+    let astray = Ticket {
+        addresses: vec![url(&worker)],
+        ..ticket
+    }
+    .text();
+    assert!(
+        refusal(config(&place, "new").join_token(&astray))
+            .await
+            .contains("gets no secret")
+    );
+    let forged = Ticket {
+        kind: Kind::Manager,
+        ..line.parse().unwrap()
+    }
+    .text();
+    assert_eq!(
+        ready(config(&place, "new").join_token(&forged))
+            .await
+            .member()
+            .await
+            .unwrap()
+            .role,
+        Role::Worker
+    );
+}
+
+#[tokio::test]
+async fn an_expelled_host_stays_out_and_one_that_was_down_returns() {
+    let place = Place::new();
+    let (first, line) = founded(&place).await;
+    let [thief, away] = ["thief", "away"].map(|it| config(&place, it).join_token(&line));
+    ready(away.clone()).await.shutdown().await.unwrap();
+    let (running, admin) = (ready(thief.clone()).await, client(&first));
+    let old = admin.status().await.unwrap().key;
+
+    assert_eq!(
+        admin.expel("thief").await.unwrap().same_invitation[0].name,
+        "away"
+    );
+    settled(&admin).await;
+    assert_ne!(admin.status().await.unwrap().key, old);
+    running.stopped().await;
+    _ = running.shutdown().await;
+    assert!(
+        Server::start(thief)
+            .await
+            .unwrap()
+            .stopped()
+            .await
+            .to_string()
+            .contains("expelled")
+    );
+    assert!(
+        refusal(config(&place, "wiped").join_token(&line))
+            .await
+            .contains("revoked")
+    );
+    let away = ready(away).await;
+    let alive = away
+        .members()
+        .await
+        .unwrap()
+        .into_iter()
+        .filter(|it| it.state == MemberState::Alive);
+    assert_eq!(
+        Vec::from_iter(alive.map(|it| it.name.to_string())),
+        ["away", "first"]
+    );
+}
+
+#[tokio::test]
+async fn a_worker_judges_tokens_by_itself_and_ends_their_streams() {
+    let place = Place::new();
+    let (first, line) = founded(&place).await;
+    let (worker, admin) = (
+        ready(config(&place, "worker").join_token(&line)).await,
+        client(&first),
+    );
+    let (kept, revoked) = (
+        token(&admin, "kept", None).await,
+        token(&admin, "revoked", None).await,
+    );
+    let mut stream = client(&worker)
+        .with_token(&revoked)
+        .unwrap()
+        .watch(&WatchFilter::shared(""), None)
+        .await
+        .unwrap();
+    admin.revoke_token("revoked").await.unwrap();
+    while let Some(Ok(_)) = stream.next().await {}
+    let brief = token(&admin, "brief", Some("2s")).await;
+    worker.shutdown().await.and(first.shutdown().await).unwrap();
+
+    let worker = Server::start(config(&place, "worker")).await.unwrap();
+    let asks = async |token: &str| client(&worker).with_token(token).unwrap().this().await;
+    assert_eq!(asks(&kept).await.unwrap().member.name, "worker");
+    assert!(asks(&revoked).await.unwrap_err().is(Code::WrongToken));
+    eventually("the expiry", async || {
+        asks(&brief).await.is_err_and(|it| it.is(Code::WrongToken))
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_cluster_without_a_token_file_has_tokens_too() {
+    let server = ready(Config::new().isolated()).await;
+    let anyone = Client::new(&server.client_address().to_string()).unwrap();
+    let known = anyone
+        .clone()
+        .with_token(&token(&anyone, "ci", None).await)
+        .unwrap();
+    assert_eq!(known.rights().await.unwrap().name.unwrap(), "ci");
+    anyone.revoke_token("ci").await.unwrap();
+    settled(&anyone).await;
+    assert!(known.this().await.unwrap_err().is(Code::WrongToken));
+    assert!(
+        anyone
+            .invite(&NewInvitation::default())
+            .await
+            .unwrap_err()
+            .is(Code::OwnFiles)
+    );
+}
+
+#[tokio::test]
+async fn a_directory_stays_with_its_cluster() {
+    let place = Place::new();
+    let (first, line) = founded(&place).await;
+    let other = ready(config(&place, "other").init()).await;
+    let foreign: Ticket = other
+        .invite(Role::Worker, DAY)
+        .await
+        .unwrap()
+        .parse()
+        .unwrap();
+    let astray = Ticket {
+        addresses: vec![url(&first)],
+        ..foreign.clone()
+    }
+    .text();
+    ready(config(&place, "plain"))
+        .await
+        .shutdown()
+        .await
+        .unwrap();
+    ready(config(&place, "worker").join_token(&line))
+        .await
+        .shutdown()
+        .await
+        .unwrap();
+    for (config, words) in [
+        (config(&place, "new").join_token(&astray), "another cluster"),
+        (config(&place, "new").join_token(&line[..40]), "cut off"),
+        (
+            config(&place, "new").join_token(&line).role(Role::Manager),
+            "only be a worker",
+        ),
+        (
+            config(&place, "worker").join_token(&foreign.text()),
+            "another cluster",
+        ),
+        (config(&place, "worker").init(), "has joined"),
+        (
+            config(&place, "worker").api_insecure(true),
+            "leave out --api-insecure",
+        ),
+        (config(&place, "plain").init(), "another cluster"),
+        (config(&place, "first").init(), "in use"),
+    ] {
+        let why = refusal(config).await;
+        assert!(why.contains(words), "{words}: {why}");
+    }
+    assert!(!config(&place, "new").is_enrolled());
+}

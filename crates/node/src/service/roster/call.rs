@@ -1,0 +1,271 @@
+//! Call: the request for the roster, as the leader carries it out.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use dui_core::NodeId;
+use dui_kv::roster::{Bulletin, Edit, Host, Invitation, Patch, Refused, Roster, Standing, World};
+use dui_kv::{AuthError, Change, Level, Store};
+use prost::Message;
+use tokio::time::{Instant, timeout_at};
+
+use super::spread::Progress;
+use crate::clock;
+use crate::consistent::Place;
+use crate::service::access::Service;
+use crate::service::error::Error;
+use crate::service::forward::method::Method;
+use crate::service::rights::identity::Knowledge;
+use crate::service::route::{Call, Effect, Needs, Plan};
+
+/// How long an answer waits until all live members have the bulletin.
+const SPREAD_MAX: Duration = Duration::from_secs(1);
+
+/// What an answer must have besides the bulletin. Nodes send the numbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub enum Wish {
+    /// Any member may ask for this, as each may know the token file.
+    Bulletin = 0,
+    Invitations = 1,
+    Progress = 2,
+}
+
+#[derive(Clone, Message)]
+pub(in crate::service) struct Ask {
+    #[prost(oneof = "Edit", tags = "1, 2, 3, 4, 5, 6, 7")]
+    edit: Option<Edit>,
+    #[prost(enumeration = "Wish", tag = "15")]
+    wish: i32,
+}
+
+/// The roster after a request.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Answer {
+    #[prost(message, optional, tag = "1")]
+    pub refused: Option<Refused>,
+    #[prost(message, required, tag = "2")]
+    pub bulletin: Bulletin,
+    /// The open ones, or the one that was edited.
+    #[prost(message, repeated, tag = "3")]
+    pub invitations: Vec<Invitation>,
+    #[prost(message, required, tag = "4")]
+    pub progress: Progress,
+    #[prost(uint64, tag = "5")]
+    pub steps_left: u64,
+    /// That of a visitor.
+    #[prost(message, optional, tag = "6")]
+    pub standing: Option<Standing>,
+    #[prost(message, repeated, tag = "7")]
+    pub expelled: Vec<Host>,
+    /// The other hosts that have joined with the invitations of `expelled`.
+    #[prost(message, repeated, tag = "8")]
+    pub siblings: Vec<Host>,
+    /// With the invitations: how many hosts have joined.
+    #[prost(uint64, tag = "9")]
+    pub hosts: u64,
+}
+
+impl Service {
+    /// Reads the roster, after an edit if there is one. This is for administrators.
+    #[doc(hidden)]
+    pub async fn roster(&self, edit: Option<Edit>, wish: Wish) -> Result<Answer, Error> {
+        let wish = wish.into();
+        self.call(Ask { edit, wish }).await
+    }
+
+    /// What this voter's own copy would answer. It changes nothing, and needs no leader.
+    #[doc(hidden)]
+    pub fn roster_here(&self, edit: &Edit) -> Option<Answer> {
+        let roster = self.copy().ok()?.roster().clone();
+        Some(match self.decide(&roster, edit) {
+            Ok((None, answer)) => answer.completed(&roster, edit),
+            Ok((Some(patch), answer)) => answer.completed(&roster.patched(patch)?, edit),
+            Err(refused) => refused.into(),
+        })
+    }
+
+    fn decide(&self, roster: &Roster, edit: &Edit) -> Result<(Option<Patch>, Answer), Refused> {
+        let group = self.node().managers.group();
+        let state = group
+            .as_ref()
+            .map(|it| it.agreed().borrow().state.clone())
+            .unwrap_or_default();
+        let is_live = |id: &NodeId| state.members().contains_key(id);
+        let world = World {
+            now_ms: clock::wall_ms(),
+            is_live: &|node| node.parse().is_ok_and(|id| is_live(&id)),
+        };
+        let (patch, mut answer) = (roster.decide(edit, &world)?, Answer::default());
+        if let (Edit::Expel(target), Some(group)) = (edit, group) {
+            answer.expelled = roster.named(target, &world)?.into_iter().cloned().collect();
+            let goes = |id: &NodeId| {
+                answer
+                    .expelled
+                    .iter()
+                    .any(|it| it.is_manager && it.node == id.to_string())
+            };
+            let voters = group.watch_status().status().voters;
+            if state.election().is_some_and(|it| goes(&it.leader)) {
+                let why = "this manager leads: run \"dui leader move\" first";
+                return Err(Refused::new("forget_self", why));
+            } else if voters.iter().any(goes)
+                && voters.iter().filter(|id| is_live(id) && !goes(id)).count() <= voters.len() / 2
+            {
+                let why = "the other voters that are alive would be no majority: start the missing ones first";
+                return Err(Refused::new("no_quorum", why));
+            }
+        }
+        Ok((patch, answer))
+    }
+
+    /// Returns the roster after the edit.
+    async fn edit(&self, roster: Arc<Roster>, edit: &Edit) -> Result<(Arc<Roster>, Answer), Error> {
+        // A patch holds up all other writes, and most visits need none.
+        let mut decided = self.decide(&roster, edit);
+        if let Ok((Some(patch), _)) = &decided {
+            let change = patch.to_change();
+            let again = |store: &Store, change: &mut Change| {
+                decided = self.decide(store.roster(), edit);
+                let patch = decided.as_ref().ok().and_then(|it| it.0.as_ref());
+                *change = patch.ok_or(Error::NotLeader)?.to_change();
+                Ok(())
+            };
+            match self.replica().write_if(change, again).await {
+                Ok(_) => self.state().spread.changed.notify_one(),
+                Err(_) if !matches!(decided, Ok((Some(_), _))) => {}
+                // A patch whose caller had given up came first. This error makes the caller repeat.
+                Err(Error::Refused(dui_kv::Error::EmptyKey)) => return Err(Error::NotLeader),
+                Err(error) => return Err(error),
+            }
+        }
+        let roster = self.copy().map_err(|_| Error::LeaderLost)?.roster().clone();
+        let answer = decided.map_or_else(Answer::from, |it| it.1.completed(&roster, edit));
+        Ok((roster, answer))
+    }
+
+    /// Also returns the steps that were left when the progress was taken.
+    async fn progress(&self) -> Result<(Progress, u64), Error> {
+        let mut spread = self.state().spread.progress.subscribe();
+        let (mut is_late, until) = (false, Instant::now() + SPREAD_MAX);
+        loop {
+            let roster = self.copy().map_err(|_| Error::LeaderLost)?.roster().clone();
+            let (edition, progress) = spread.borrow_and_update().clone();
+            let is_wanted = is_late || progress.waiting.is_empty();
+            if !roster.is_used() || is_wanted && edition == roster.bulletin().edition() {
+                return Ok((progress, roster.rotation().steps_left()));
+            }
+            let until = if is_late {
+                Instant::now() + SPREAD_MAX
+            } else {
+                until
+            };
+            is_late |= timeout_at(until, spread.changed()).await.is_err();
+            if self.replica().place() != Some(Place::Here) {
+                return Err(Error::LeaderLost);
+            }
+        }
+    }
+}
+
+impl Answer {
+    fn completed(mut self, roster: &Roster, edit: &Edit) -> Self {
+        self.bulletin = roster.bulletin().clone();
+        match edit {
+            Edit::Visit(visit) => self.standing = roster.standing(&visit.host.id),
+            Edit::Invite(Invitation { id, .. }) | Edit::RevokeInvitation(id) => {
+                self.invitations
+                    .extend(roster.invitations().find(|it| it.id == *id).cloned());
+            }
+            Edit::Expel(_) => {
+                let shares = |other: &&Host| {
+                    !other.invitation.is_empty()
+                        && self
+                            .expelled
+                            .iter()
+                            .any(|it| it.invitation == other.invitation)
+                };
+                self.siblings = roster.hosts().filter(shares).cloned().collect();
+            }
+            Edit::AddToken(_) | Edit::RevokeToken(_) | Edit::Advance(_) => {}
+        }
+        self
+    }
+}
+
+impl From<Refused> for Answer {
+    fn from(refused: Refused) -> Self {
+        Self {
+            refused: Some(refused),
+            ..Self::default()
+        }
+    }
+}
+
+impl Call for Ask {
+    type Output = Answer;
+
+    fn plan(&self) -> Plan {
+        let (needs, effect) = match (&self.edit, self.wish()) {
+            (None, Wish::Progress) => (Needs::Leader, Effect::Reads),
+            (None, _) => (Needs::CurrentCopy, Effect::Reads),
+            (Some(Edit::RevokeToken(_)), _) => (Needs::Leader, Effect::Writes),
+            (Some(_), _) => (Needs::Leader, Effect::Idempotent),
+        };
+        Plan(Method::Roster, needs, effect)
+    }
+
+    fn encoded(&self) -> Vec<u8> {
+        self.encode_to_vec()
+    }
+
+    async fn run(self, service: &Service) -> Result<Answer, Error> {
+        let store = service.consistent.read_here().await?;
+        let command = match &self.edit {
+            Some(Edit::AddToken(token)) => format!("token create {}", token.name),
+            Some(Edit::RevokeToken(name)) => format!("token revoke {name}"),
+            Some(Edit::RevokeInvitation(id)) => format!("invite revoke {id}"),
+            Some(Edit::Expel(target)) => format!("expel {}", target.text),
+            // The rest needs the secrets of the cluster, whatever token or role a worker has.
+            Some(_)
+                if service
+                    .identity()
+                    .via()
+                    .is_some_and(|it| !service.node().is_manager(it)) =>
+            {
+                return Err(AuthError::Forbidden.into());
+            }
+            _ => String::new(),
+        };
+        if self.edit.is_some() || self.wish() != Wish::Bulletin {
+            service.require_here(Level::Admin, &command)?;
+        }
+        let roster = store.roster().clone();
+        let (roster, mut answer) = match &self.edit {
+            Some(edit) => service.edit(roster, edit).await?,
+            None => {
+                let bulletin = roster.bulletin().clone();
+                (
+                    roster,
+                    Answer {
+                        bulletin,
+                        ..Answer::default()
+                    },
+                )
+            }
+        };
+        match self.wish() {
+            Wish::Invitations => {
+                let now_ms = clock::wall_ms();
+                let open = roster.invitations().filter(|it| it.flaw(now_ms).is_none());
+                answer.invitations = open.cloned().collect();
+                answer.hosts = (roster.hosts().count() + roster.expelled().count()) as u64;
+            }
+            Wish::Progress if answer.refused.is_none() => {
+                (answer.progress, answer.steps_left) = service.progress().await?
+            }
+            Wish::Progress | Wish::Bulletin => {}
+        }
+        Ok(answer)
+    }
+}
