@@ -159,6 +159,13 @@ const (
 	CodeInstanceTaken      Code = "instance_taken"
 	CodeTooManyInstances   Code = "too_many_instances"
 	CodeInstanceNotStored  Code = "instance_not_stored"
+	CodeBadInvitation      Code = "bad_invitation"
+	CodeExpelled           Code = "expelled"
+	CodeUnknownInvitation  Code = "unknown_invitation"
+	CodeUnknownToken       Code = "unknown_token"
+	CodeTokenExists        Code = "token_exists"
+	CodeOwnFiles           Code = "own_files"
+	CodeRosterFull         Code = "roster_full"
 )
 
 // CodeOf returns the code of a refused request. If the error is not from a node, the

@@ -188,5 +188,12 @@ Code = Literal[
     "instance_taken",
     "too_many_instances",
     "instance_not_stored",
+    "bad_invitation",
+    "expelled",
+    "unknown_invitation",
+    "unknown_token",
+    "token_exists",
+    "own_files",
+    "roster_full",
 ]
 """The codes of this version. A newer node may have more."""
