@@ -68,6 +68,7 @@ TYPED = [
     "backup managers.backup", "keys generate",
     "token generate --role read --name grafana", "context add lab --addr 127.0.0.1:7777", "context use lab",
     "context list", "context remove lab", "leader move bo", "managers demote cy", "managers promote cy",
+    "token create --role write --name shop --prefix shop/ --ttl 90d", "token list", "token revoke shop", "invite list",
 ]
 # What must be there before such a command, each time.
 BEFORE = {
@@ -77,6 +78,8 @@ BEFORE = {
     "delete jobs/9 --consistent": "put jobs/9 ann --consistent",
     "context use lab": "context add lab --addr 127.0.0.1:7777",
     "context remove lab": "context add lab --addr 127.0.0.1:7777",
+    "token create --role write --name shop --prefix shop/ --ttl 90d": "token revoke shop",
+    "token revoke shop": "token create --role read --name shop",
 }
 # Each command is also typed with a flag that it does not have.
 WRONG = [
@@ -101,6 +104,10 @@ WRONG = [
     "bench --mix post=1", "bench --mix get --ack 2", "backup missing/managers.backup", "restore entries.jsonl",
     "restore managers.backup", "recover", "recover --quorum", "recover --quorum --yes", "recover --shared keep",
     "forget bo", "leave --addr 127.0.0.1:7777,127.0.0.1:7778",
+    "init --bind 127.0.0.1 --data-dir first --insecure", "init --secrets dui.secrets", "join", "join 127.0.0.1",
+    "join dui1.cut", "join --join-token-file missing.token", "invite", "invite --uses 0", "invite revoke 2a",
+    "expel bo", "token create --role read --name local", "token revoke missing", "tls ca", "context add lab dui1.cut",
+    "backup --secrets dui.secrets", "members --user ann --password-file missing.password",
 ]
 # These work only once, and end the part of cy, whose port is the third from 7777 on.
 ONCE = ["compact 2", "tls self-signed --name dui.example", "leave --wait --addr 127.0.0.1:7779", "forget cy"]

@@ -14,6 +14,7 @@ GAP = 2
 # blanks or the end of the line.
 BEFORE, BEHIND = r"(?<=  )", r"(?=  |$)"
 WORDS = (
+    (r"\bdui[1t]\.[\w-]{27,}", "TOKEN"),
     (r"\b[0-9a-f]{64}\b", "HASH"),
     (r"(?<=trace )[0-9a-f]{16}\b", "HASH"),
     # The id of an event of `dui watch` has several parts.
