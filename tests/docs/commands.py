@@ -10,7 +10,8 @@ after the language. They are not visible on the page:
 
     sh,norun REASON     does not run here, because another test runs the same commands.
                         REASON names that test by the path of its file
-    sh,bo               runs on the host bo instead of ann; also sh,cy
+    sh,bo               runs on the host bo instead of ann; also sh,cy, and on the spare
+                        hosts sh,di and sh,laptop
     sh,second           runs in a second terminal on ann
     sh,each             runs on all three hosts
     sh,fresh            first ends everything that still runs
@@ -28,8 +29,12 @@ runs. A line `^\\` lets this command crash. A command must print the first line 
 page shows below it, and the heading of each table. In these lines, a word with a digit
 can be any word, the name of a host can be the name of any host, and `…` can be any
 words. An HTTP error lets curl fail. xtask/src/links.rs checks the links.
+
+For `dui1.MANAGER…`, `dui1.WORKER…` and `dui1.CLIENT…` in a command, the reader pastes
+the last token of that kind that a command has printed.
 """
 
+import base64
 import contextlib
 import dataclasses
 import functools
@@ -51,16 +56,19 @@ SUMMARY = REPO / "docs/SUMMARY.md"
 PAGES = [REPO / "README.md", *sorted(path for path in (REPO / "docs").rglob("*.md") if path != SUMMARY)]
 FENCE = re.compile(r"\s*```([^\s`]*) ?(.*)")
 # Commands that run until they are stopped.
-LASTS = re.compile(r"dui (run|up|watch|migrate|lease keep-alive|service run)\b(?!.*--print-config)|dui .*--watch\b"
-                   r"|curl .*-N\b|go run|python3 |etcd ")
+LASTS = re.compile(r"dui (run|init|join|up|watch|migrate|lease keep-alive|service run)\b(?!.*--print-config)"
+                   r"|dui .*--watch\b|curl .*-N\b|go run|python3 |etcd ")
 # The line that such a command prints when it has started.
 STARTED = {"run": "… ready …", "migrate": "follows …", "lease keep-alive": "694d81417acd4754 10s",
-           "service run": "… is registered at …"}
+           "service run": "… is registered at …", "init": '… "dui invite" prints …', "join": "… ready …"}
+# In the order of the first byte of such a token.
+PLACEHOLDERS = ("dui1.WORKER…", "dui1.MANAGER…", "dui1.CLIENT…")
 # These watches print nothing until something changes. So the test makes a change.
 CHANGES = {"--event deploy --exec": "dui event deploy",
            "/v1/watch?consistent=config/": "dui put config/limit 70 --consistent"}
 KEYS = {"^C": signal.SIGINT, "^\\": signal.SIGQUIT}
 HOSTS = {"ann": 7, "bo": 8, "cy": 9}
+ALL_HOSTS = {**HOSTS, "di": 10, "laptop": 11}
 ALIASES = {"dui.example": "ann", "a.example": "ann", "b.example": "cy"}
 MANAGER = 'dui run --name "$(hostname)" --bind auto --key-file cluster.key --data-dir dui-data --expect 3'
 # xtask/tools unpacks etcd here.
@@ -141,10 +149,10 @@ def fits(shown, line):
 class Terminal:
     """A shell on a host. The next command has the same directory and the same variables."""
 
-    # Each host has its own /var/lib, and names for the other hosts.
-    ENTER = 'mount --bind "$TOWN/names" /etc/hosts && mount --bind "$TOWN/$HOST.lib" /var/lib && exec bash -c "$0"'
+    # Each host has its own name and /var/lib, and names for the other hosts.
+    ENTER = ('hostname "$HOST" && mount --bind "$TOWN/names" /etc/hosts && mount --bind "$TOWN/$HOST.lib" /var/lib'
+             ' && exec bash -c "$0"')
     SHELL = """set -euo pipefail
-hostname() { echo "$HOST"; }
 scp() { cp -p "${@:1:$#-1}" "$TOWN/$(cut -d: -f1 <<<"${!#}")/"; }
 if [[ -e "$STATE" ]]; then . "$STATE"; cd "$PWD"; fi
 """
@@ -153,7 +161,8 @@ if [[ -e "$STATE" ]]; then . "$STATE"; cd "$PWD"; fi
 
     def __init__(self, host, town, name, environment):
         self.host, self.town, self.home = host, town, town / environment["HOST"]
-        self.environment = {**environment, "STATE": str(town / f"{name}.state")}
+        self.environment = {**environment, "STATE": str(town / f"{name}.state"),
+                            "XDG_CONFIG_HOME": str(self.home / ".config")}
         self.outputs = town / f"{name}.outputs"
         self.outputs.mkdir()
         self.lasting = []
@@ -163,7 +172,8 @@ if [[ -e "$STATE" ]]; then . "$STATE"; cd "$PWD"; fi
     def start(self, command, then="", stdin=subprocess.DEVNULL):
         """Starts a command in a new session. So one signal reaches all of its processes."""
         output = self.outputs / str(len(list(self.outputs.iterdir())))
-        argv = self.host.inside("/usr/bin/unshare", "--mount", "/bin/sh", "-c", self.ENTER, self.SHELL + command + then)
+        argv = self.host.inside("/usr/bin/unshare", "--mount", "--uts", "/bin/sh", "-c", self.ENTER,
+                                self.SHELL + command + then)
         with open(output, "wb") as file:
             process = subprocess.Popen(argv, env=self.environment, cwd=self.home, stdin=stdin,
                                        stdout=file, stderr=subprocess.STDOUT, start_new_session=True)
@@ -228,7 +238,7 @@ class Pages(Story):
         town = self.stage.dir
         self.bridge = f"t{Story.count}"
         net.network(self.bridge)
-        hosts = {name: net.Host(self.stage, number, bridge=self.bridge, net=0) for name, number in HOSTS.items()}
+        hosts = {name: net.Host(self.stage, number, bridge=self.bridge, net=0) for name, number in ALL_HOSTS.items()}
         names = "".join(f"{host.ip} {name}\n" for name, host in hosts.items())
         names += "".join(f"{hosts[host].ip} {name}\n" for name, host in ALIASES.items())
         (town / "names").write_text(f"127.0.0.1 localhost\n{names}")
@@ -237,15 +247,15 @@ class Pages(Story):
         (town / "bin/dui").symlink_to(pathlib.Path(binary()).resolve())
         common = {name: value for name, value in os.environ.items() if not name.startswith(("DUI_", "GO"))}
         common |= {"PATH": f"{town}/bin:{os.environ['PATH']}:{ETCD}", "TOWN": str(town), "GOSUMDB": "off",
-                   "CURL_HOME": str(town), "XDG_CONFIG_HOME": str(town / "config"),
+                   "CURL_HOME": str(town), "XDG_STATE_HOME": "/var/lib",
                    "GOPROXY": "off", "CHECKOUT": str(REPO), "GOMODCACHE": str(town / "modules")}
-        self.terminals = {}
+        self.terminals, self.clipboard = {}, {}
         self.addCleanup(self.end)
-        for name in HOSTS:
+        for name in hosts:
             (town / name).mkdir()
             (town / f"{name}.lib").mkdir()
-        for name in (*HOSTS, "second"):
-            host = name if reader == "hosts" and name in HOSTS else "ann"
+        for name in (*hosts, "second"):
+            host = name if reader == "hosts" and name in hosts else "ann"
             self.terminals[name] = Terminal(hosts[host], town, name, {**common, "HOST": host})
         self.is_cluster = False
 
@@ -291,6 +301,7 @@ class Pages(Story):
             output = terminal.press(command)
             self.assertEqual(missing(wanted, output), [], f"{self.place}: {command}\n{output}")
             return
+        command = re.sub(r"dui1\.\w+…", lambda placeholder: self.clipboard[placeholder[0]], command)
         lasts = LASTS.match(command)
         if lasts:
             process, file = terminal.start(command)
@@ -300,6 +311,8 @@ class Pages(Story):
             code, output = (process.poll(), file.read_text(errors="replace")) if lasts else terminal.run(command)
             lacks = missing(wanted, output)
             if code == (None if lasts else int(fails)) and not lacks:
+                for token in re.finditer(r"dui1\.([\w-]{4})[\w-]+", output):
+                    self.clipboard[PLACEHOLDERS[base64.urlsafe_b64decode(token[1])[0]]] = token[0]
                 return
             if time.monotonic() > end or (lasts and code is not None):
                 self.fail(f"{self.place}: {command}\nexit code {code}, without the lines {lacks}:\n{output}")
