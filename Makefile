@@ -125,6 +125,7 @@ network: binary
 	@python3 -m tests.network.watches
 	@python3 -m tests.network.rights
 	@python3 -m tests.network.limits
+	@python3 -m tests.joining.stories
 	@python3 -m tests.etcd.authority
 	@python3 -m tests.etcd.moving
 	@python3 -m tests.etcd.same_answers

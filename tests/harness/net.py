@@ -166,8 +166,8 @@ class Host:
 class HostNode(Node):
     """A node on a host. Requests to its API are sent from this host."""
 
-    def __init__(self, show, host, argv, log):
-        super().__init__(show, host.inside(*argv), log)
+    def __init__(self, show, host, argv, log, out=os.devnull):
+        super().__init__(show, host.inside(*argv), log, out)
         self.host = host
 
     @property

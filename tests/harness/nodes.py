@@ -70,9 +70,9 @@ class Process:
 class Node:
     """One `dui run` process."""
 
-    def __init__(self, show, argv, log):
+    def __init__(self, show, argv, log, out=os.devnull):
         self.log = log
-        self.process = show.spawn(argv, log)
+        self.process = show.spawn(argv, log, out)
         self.ready = None      # the fields of the line `ready`
         self.view = {}         # for each peer id: its state, since when, and the fields of the line
         self.lines = []        # all lines of the log until now
