@@ -5,6 +5,7 @@
 
 import json
 import shutil
+import ssl
 import time
 import urllib.parse
 
@@ -80,6 +81,37 @@ class Scene:
             self.register(node, "web", 8080, tags=["http", "v42"], meta={"commit": "9f2c41a"})
         self.register(self.first, "db", 5432, tags=["primary"])
         self.register(self.cluster.live[-1], "db", 5433, "critical", tags=["replica"])
+
+
+class Enrolled:
+    """A cluster of `dui init`. `token` is that of its manager's own commands."""
+
+    def __init__(self, stage):
+        self.stage = stage
+        self.first = self.start("manager", 1, "init", "--cluster", "shop")
+        token_file = stage.dir / "manager/local.token"
+        self.token, self.first.headers = token_file.read_text().strip(), lab.bearer(token_file)
+        net.wait_for("both first invitations exist", lambda: len(self.invitations()) == 2, PATIENCE)
+
+    def start(self, name, number, *words):
+        directory = self.stage.dir / name
+        node = nodes.Node(self.stage, [self.stage.binary, *words, "--name", name, "--bind", f"127.0.1.{number}",
+                                       "--data-dir", directory, "--log-format", "json"],
+                          f"{directory}-{len(self.stage.processes)}.log")
+
+        def ready():
+            node.read()
+            return node.ready
+        net.wait_for(f"{name} is ready", ready, PATIENCE)
+        node.tls = ssl.create_default_context(cafile=directory / "ca.pem")
+        return node
+
+    def invitations(self):
+        return self.first.get("/v1/invitations")["invitations"]
+
+    def create(self, kind, **fields):
+        """Returns the secret of a new token or invitation."""
+        return self.first.post(f"/v1/{kind}", json.dumps(fields).encode())["token"]
 
 
 def main():

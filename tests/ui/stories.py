@@ -13,7 +13,7 @@ import unittest
 import urllib.parse
 
 from tests.harness import browser, lab, net, nodes, story
-from tests.ui.scene import PATIENCE, Scene
+from tests.ui.scene import PATIENCE, Enrolled, Scene
 
 from playwright.sync_api import expect  # isort: skip  (`browser` puts it on the path)
 
@@ -35,6 +35,7 @@ VIEWS = {
     "locks/leases": "scheduler/",
     "events": "became the leader",
     "events/published": "shop v42",
+    "access": "This cluster was not made by dui init",
 }
 chromium = None
 
@@ -69,6 +70,12 @@ def shows(page, text, where="main"):
     expect(page.locator(where)).to_contain_text(text)
 
 
+def submit(page, verb, **fields):
+    for label, text in fields.items():
+        page.locator("form").get_by_label(label).fill(text)
+    press(page, verb)
+
+
 def edit(page, text):
     press(page, "Edit")
     page.get_by_label("Value").fill(text)
@@ -101,7 +108,8 @@ class Views(Story):
         scene, tab = Scene(self.stage, managers=1), self.tab()
         for view, command in {"members": "dui run", "services": "dui service run", "entries/consistent": "dui put",
                               "entries/shared": "dui put", "locks": "dui lock", "locks/elections": "dui elect",
-                              "locks/leases": "dui lease", "events/published": "dui event"}.items():
+                              "locks/leases": "dui lease", "events/published": "dui event",
+                              "access": "dui token create"}.items():
             shows(tab.open(scene.first, view), command, ".empty .command")
 
     def test_the_root_leads_to_the_page_whose_files_are_those_of_the_sources(self):
@@ -391,18 +399,13 @@ class Logins(Story):
                            headers=lab.bearer(clients["admin"]))
         self.scene.fill()
 
-    def log_in(self, page, **fields):
-        for label, text in fields.items():
-            page.get_by_label(label).fill(text)
-        press(page, "Log in")
-
     def test_a_reader_is_offered_no_change_and_its_token_is_in_no_url(self):
         tab, node = self.tab(), self.scene.first
         tab.page.goto(f"http://{node.client}/#/entries/consistent?key=motd")
         page = tab.page
-        self.log_in(page, Token="wrong")
+        submit(page, "Log in", Token="wrong")
         shows(page, "does not know this token")
-        self.log_in(page, Token=self.secrets["read"])
+        submit(page, "Log in", Token=self.secrets["read"])
         shows(page, "read", ".who small")
         for view, text in {"entries/consistent?key=motd": "first version", "entries/shared?key=routes/api": "10.0.0.7",
                            "entries/consistent?prefix=shop/": "4 keys", "entries/shared?create=1": "may not write",
@@ -431,7 +434,7 @@ class Logins(Story):
         tab = self.tab()
         page = tab.open(self.scene.first, "entries")
         press(page, "As a user")
-        self.log_in(page, Name="ann", Password="annpw")
+        submit(page, "Log in", Name="ann", Password="annpw")
         expect(page.locator(".tree a")).to_have_text(["shop/", "motd"])
         page.get_by_role("link", name="motd").click()
         shows(page, "first version")
@@ -449,10 +452,119 @@ class Logins(Story):
         node = self.scene.start("secure", "worker", 101)
         page = self.tab(ignore_https_errors=True).page
         page.goto(f"https://{node.client}/")
-        self.log_in(page, Token=self.secrets["admin"])
+        submit(page, "Log in", Token=self.secrets["admin"])
         shows(page, "2 alive")
         for method, path in ("GET", "/"), ("GET", "/uix"), ("PUT", "/ui/"), ("GET", "/v1/timeline"):
             self.assertEqual(nodes.ask(self.scene.first.client, method, path)[0], 401, path)
+
+
+class Access(Story):
+    def setUp(self):
+        super().setUp()
+        self.scene = Enrolled(self.stage)
+
+    def visit(self, node, token, **options):
+        tab = self.tab(ignore_https_errors=True, permissions=["clipboard-read"], **options)
+        tab.page.goto(f"https://{node.client}/ui/#/access")
+        shows(tab.page, "dui token create", ".login")
+        submit(tab.page, "Log in", Token=token)
+        return tab.page
+
+    def copy(self, page, what):
+        press(page, f"Copy the {what}")
+        shows(page, f"Copied the {what}", ".news")
+        return page.evaluate("navigator.clipboard.readText()")
+
+    def dui(self, *words):
+        """Runs a command with the contexts of a laptop."""
+        return net.sh("env", f"XDG_CONFIG_HOME={self.stage.dir}/laptop", self.stage.binary, *words)
+
+    def test_a_host_joins_with_a_copied_line_and_its_invitation_is_revoked_after_a_question(self):
+        scene, page = self.scene, self.visit(self.scene.first, self.scene.token)
+        press(page, "New invitation")
+        submit(page, "Create invitation", Lasts="soon", Hosts="2", names="db.example, 127.0.1.99")
+        shows(page, "expected a duration", "form")
+        submit(page, "Create invitation", Lasts="1h")
+        line = self.copy(page, "line").split()
+        scene.start("new", 101, *line[1:])
+        made = scene.invitations()[-1]
+        self.assertEqual((made["role"], sorted(made["tls_names"])), ("worker", ["127.0.1.99", "db.example"]))
+        press(page, "Done")
+        expect(page.locator("main")).not_to_contain_text(line[2])
+        press(page, f"Revoke {made['id']}")
+        press(page, "Cancel")
+        shows(page, "1 of 2")
+        self.assertIn(made, scene.invitations())
+        press(page, f"Revoke {made['id']}")
+        press(page, "Revoke")
+        expect(page.locator("tbody tr")).to_have_count(2)
+        self.assertNotIn(made, scene.invitations())
+
+    def test_a_new_token_is_shown_once_gives_a_context_and_its_prefixes_stay_text(self):
+        node = self.scene.first
+        page = self.visit(node, self.scene.token, viewport={"width": 360, "height": 740})
+        press(page, "New token")
+        page.get_by_role("combobox").select_option("write")
+        submit(page, "Create token", Name="ci", Lasts="90d", prefixes=f"{MARKUP}\n\na, \u202eb \n", Services="web db")
+        token, line = self.copy(page, "token"), self.copy(page, "line").split()
+        expect(page.locator(".chip")).to_contain_text([MARKUP, "a, \\u{202e}b", "service", "service"])
+        expect(page.locator("main img, main b")).to_have_count(0)
+        self.assertEqual(page.evaluate("document.documentElement.scrollWidth"), 360)
+        [made] = node.get("/v1/tokens")["tokens"]
+        self.assertEqual((made["role"], made["prefixes"]), ("write", [MARKUP, "a, \u202eb "]))
+        self.assertIsNotNone(made["expires_at"])
+        self.dui(*line[1:])
+        self.assertEqual(json.loads(self.dui("rights", "--context", "shop", "--json"))["name"], "ci")
+
+        page.get_by_role("link", name="Members").click()
+        shows(page, "Members", "h1")
+        page.get_by_role("link", name="Access").click()
+        press(page, "New token")
+        submit(page, "Create token", Name="ci")
+        shows(page, "name", "form .notice.bad")
+        kept = page.evaluate("JSON.stringify([location.href, localStorage, sessionStorage])")
+        self.assertNotIn(token, page.content() + kept)
+
+        writer = self.visit(node, token)
+        shows(writer, "Only an admin")
+        expect(writer.get_by_role("link", name="Access")).to_have_count(0)
+        press(page, "Revoke ci")
+        press(page, "Revoke")
+        shows(writer, "no longer accepts your login")
+
+    def test_a_revocation_names_a_node_that_is_down_until_it_returns(self):
+        scene = self.scene
+        worker = scene.start("away", 101, "join", scene.create("invitations"))
+        scene.create("tokens", name="ci", role="read")
+        page = self.visit(scene.first, scene.create("tokens", name="me", role="admin"))
+        worker.process.kill()
+        press(page, "Revoke ci")
+        press(page, "Revoke")
+        shows(page, "away (failed)", ".lagging")
+        scene.start("away", 101, "run")
+        expect(page.locator(".lagging")).to_have_count(0)
+        press(page, "Revoke me")
+        shows(page, "You are logged in with this token", "dialog")
+        press(page, "Revoke")
+        shows(page, "no longer accepts your login")
+        self.assertEqual(scene.first.get("/v1/tokens")["tokens"], [])
+
+    def test_a_worker_leads_to_a_manager_and_says_when_there_is_no_leader(self):
+        scene = self.scene
+        token = scene.create("tokens", name="me", role="admin")
+        page = self.visit(scene.start("worker", 101, "join", scene.create("invitations")), token)
+        expect(page.locator(".notice a")).to_have_attribute("href", f"https://{scene.first.client}/ui/#/access")
+        expect(page.locator("tbody tr")).to_have_count(4)
+        expect(page.locator("header .button")).to_have_text(["New token"])
+        scene.first.process.kill()
+        shows(page, "There is no leader", ".banner")
+        press(page, "New token")
+        submit(page, "Create token", Name="ci")
+        shows(page, "There is no leader", "form")
+        page.reload()
+        shows(page, "There is no leader", ".view")
+        scene.start("manager", 1, "run")
+        expect(page.locator("tbody tr")).to_have_count(4)
 
 
 if __name__ == "__main__":

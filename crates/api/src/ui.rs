@@ -31,7 +31,8 @@ const FILES: &[(&str, &str)] = files! {
     "lib/api.js" "lib/dialog.js" "lib/diff.js" "lib/dom.js" "lib/format.js" "lib/live.js"
     "lib/parts.js" "lib/route.js" "lib/value.js"
     "state/cluster.js" "state/entries.js" "state/rights.js" "state/samples.js"
-    "views/chart.js" "views/editor.js" "views/entries.js" "views/entry.js" "views/events.js"
+    "views/access.js" "views/chart.js" "views/editor.js" "views/entries.js" "views/entry.js"
+    "views/events.js" "views/issuing.js"
     "views/locks.js" "views/login.js" "views/map.js" "views/members.js" "views/overview.js"
     "views/removal.js" "views/services.js" "views/timeline.js" "views/tree.js" "views/value.js"
 };

@@ -9,6 +9,7 @@ import {link, route} from "./lib/route.js";
 import {cluster, dashboards, followCluster} from "./state/cluster.js";
 import {rights} from "./state/rights.js";
 import {samples} from "./state/samples.js";
+import {access} from "./views/access.js";
 import {entries} from "./views/entries.js";
 import {events} from "./views/events.js";
 import {locks} from "./views/locks.js";
@@ -27,6 +28,7 @@ const VIEWS = [
   {name: "entries", title: "Entries", show: entries, icon: "M3 4h9M5 4v12h3M5 10h3M11 10h6M11 16h6"},
   {name: "locks", title: "Locks", show: locks, icon: "M4 9h12v8h-12zM7 9v-3a3 3 0 0 1 6 0v3M10 12v2"},
   {name: "events", title: "Events", show: events, icon: "M11 2l-7 9h5l-1 7 8-10h-5z"},
+  {name: "access", title: "Access", show: access, icon: "M9 11a3.5 3.5 0 1 0-5 5 3.5 3.5 0 0 0 5-5l8-8M14 6l3 3"},
 ];
 
 function page() {
@@ -60,7 +62,9 @@ function brand() {
 /** @param {Route} at */
 function navigation(at) {
   const failed = [...cluster.members.values()].filter(member => member.state === "failed").length;
-  return h("nav", {"aria-label": "Views"}, VIEWS.map(({name, title, icon}) => {
+  const known = cluster.members.size > 0 && rights();
+  const offered = VIEWS.filter(({name}) => name !== "access" || (known && known.role === "admin"));
+  return h("nav", {"aria-label": "Views"}, offered.map(({name, title, icon}) => {
     return h("a", {href: link(name), "aria-current": name === at.view && "page"},
       h("svg", {viewBox: "0 0 20 20", "aria-hidden": "true"}, h("path", {d: icon})),
       h("span", {}, title),
@@ -100,7 +104,7 @@ function banner() {
  * @param {Route} at
  */
 function leaderless({view, tab}) {
-  const needsLeader = view === "locks" || (view === "entries" && tab !== "shared");
+  const needsLeader = view === "locks" || view === "access" || (view === "entries" && tab !== "shared");
   return needsLeader && cluster.leader && cluster.leader.state !== "led" && h("div.notice.warn.banner", {role: "alert"},
     h("p", {}, "There is no leader, so this view is not current. ", h("a", {href: link("overview")}, "See why.")));
 }
@@ -109,7 +113,7 @@ function leaderless({view, tab}) {
 const element = selector => /** @type {HTMLElement} */ (document.querySelector(selector));
 
 document.addEventListener("keydown", event => {
-  const isTyping = event.target instanceof HTMLInputElement || event.target instanceof HTMLTextAreaElement;
+  const isTyping = event.target instanceof Element && event.target.closest("input, textarea, .issuing");
   if (isTyping || event.ctrlKey || event.metaKey || event.altKey || element("dialog")) return;
   const view = VIEWS[Number(event.key) - 1];
   if (view) location.hash = link(view.name);

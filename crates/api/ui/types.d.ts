@@ -169,6 +169,36 @@ interface Lease {
   key_count: number;
 }
 
+interface Protection {
+  tokens: boolean;
+  tls: boolean;
+  ca: string | null;
+}
+
+interface Invitation {
+  id: string;
+  role: Member["role"];
+  created_at: string;
+  expires_at: string;
+  used: number;
+  uses: number | null;
+  tls_names: string[];
+}
+
+interface ApiToken {
+  name: string;
+  role: Rights["role"];
+  prefixes: string[];
+  services: string[];
+  created_at: string;
+  expires_at: string | null;
+}
+
+interface Rollout {
+  waiting: string[];
+  absent: string[];
+}
+
 // The page's own types.
 
 /** The colour of a state. */

@@ -30,14 +30,15 @@ export function duration(ms) {
 }
 
 /**
- * The local time, with the day unless it is today.
+ * The local time, with the day unless it is today, and with the year unless it is this one.
  * @param {string | number} moment
  */
 export function time(moment) {
   const date = new Date(moment);
   if (Number.isNaN(date.getTime())) return String(moment);
   const isToday = date.toDateString() === new Date().toDateString();
-  return isToday ? CLOCK.format(date) : `${DAY.format(date)} ${CLOCK.format(date)}`;
+  const year = date.getFullYear() === new Date().getFullYear() ? "" : ` ${date.getFullYear()}`;
+  return isToday ? CLOCK.format(date) : `${DAY.format(date)}${year} ${CLOCK.format(date)}`;
 }
 
 /** @param {string} character */

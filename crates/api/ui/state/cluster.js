@@ -110,7 +110,7 @@ export const nameOf = id => (cluster.members.get(id) || {name: id.slice(0, 8)}).
 /**
  * The dashboards of other nodes: of one member, or of a few that can stand in for this node.
  * @param {string} [member]
- * @returns {{name: string, host: string, base: string}[]}
+ * @returns {{id: string, name: string, host: string, base: string}[]}
  */
 export function dashboards(member) {
   if (!cluster.members.size) return [];
@@ -120,7 +120,7 @@ export function dashboards(member) {
   return all.flatMap(({id, name, url}) => {
     // Another node has chosen this text, so only a plain address may become a link.
     const [, origin, host] = /^(https?:\/\/([\w.:[\]-]+))\/?$/.exec(url) || [];
-    return origin && !isThisNode(id) ? [{name, host, base: `${origin}/ui/`}] : [];
+    return origin && !isThisNode(id) ? [{id, name, host, base: `${origin}/ui/`}] : [];
   });
 }
 

@@ -3,11 +3,14 @@
 import {poll} from "../lib/live.js";
 import {latin1, utf8} from "../lib/value.js";
 
+/** @returns {Live<Rights>} */
+export const liveRights = () => poll("/v1/rights", 10000);
+
 /**
  * The last known rights. They come from a manager, so they can be unknown.
  * @returns {Rights | undefined}
  */
-export const rights = () => poll("/v1/rights", 10000).value;
+export const rights = () => liveRights().value;
 
 /**
  * The bytes of a range's bound, which is percent-encoded.

@@ -50,8 +50,8 @@ export function login(at) {
     !isSecureContext && notice("warn", "This connection has no TLS, so others on the network can read what you send."),
     h("button.button.primary", {disabled: state.isBusy}, "Log in"),
     !state.isUser && [
-      note("No token yet? Make one, and add the printed line to the node's token file:"),
-      command("dui token generate --role read --name me --out me.token"),
+      note("No token yet? An admin creates one on a manager:"),
+      command("dui token create --role read --name me"),
     ]));
 }
 
