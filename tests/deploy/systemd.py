@@ -2,13 +2,17 @@
 
     python3 -m tests.deploy.systemd BINARY [TEST…]
 
-A node in another container watches what becomes of the service. The last stories stop and
-upgrade the services of several machines, and need Go for their clients.
+A node in another container watches what becomes of the service. `Stops` and `Keys` stop and
+upgrade the services of several machines, and need Go for their clients. `Joining` installs the
+Debian package, and runs `dui init` and `dui join`.
 """
 
 import json
 import os
+import pathlib
+import re
 import shutil
+import tempfile
 import time
 import unittest
 
@@ -272,6 +276,137 @@ class Keys(Story):
             site.proof_is("demanded")
             net.sh(*site.command(site.running["worker"]), "put", "--consistent", "colour", "blue")
         self.assertEqual((table.wrong, set(site.votes())), ([], voters))
+
+
+class Host(machines.Machine):
+    """A machine that has just got the Debian package."""
+
+    def __init__(self, story, name):
+        flags = [*SYSTEMD, "--network", story.network, "--hostname", name]
+        super().__init__(MACHINE, "/lib/systemd/systemd", flags=flags)
+        story.addCleanup(self.end)
+        wait_for_boot(self)
+        self.copy(story.package, "/dui.deb")
+        self.install()
+
+    def install(self):
+        self.sh("dpkg", "--force-unsafe-io", "--install", "/dui.deb")
+
+    def ask(self, *words):
+        return json.loads(self.sh("dui", *words, "--json"))
+
+    def init(self, *flags):
+        """Returns the words of the printed lines: for a manager, and for a worker."""
+        return [line.split() for line in re.findall("dui join .*", self.sh("dui", "init", "--systemd", *flags))]
+
+    def refusal(self, *argv):
+        code, text = self.tries("sh", "-c", '"$@" 2>&1', "sh", *argv)
+        assert code != 0, text
+        return text
+
+    def shown(self, name):
+        return self.sh("systemctl", "show", "--value", "--property", name, "dui")
+
+    def alive(self):
+        return {it["name"]: it["id"] for it in self.ask("members")["members"] if it["state"] == "alive"}
+
+    def exposed_files(self):
+        """The files of the node that are not the service's alone."""
+        return self.sh("find", "/var/lib/dui", "!", "-user", "dui", "-o", "!", "-group", "dui", "-o", "-perm", "/077")
+
+
+class Joining(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        target = cls.enterClassContext(tempfile.TemporaryDirectory(dir=lab.out()))
+        machines.run("env", f"CARGO_TARGET_DIR={target}", "DPKG_DEB_COMPRESSOR_LEVEL=0",
+                     lab.REPO / "xtask/dist", BINARY, "deb")
+        [cls.package] = pathlib.Path(target).glob("dist/*.deb")
+        cls.network = docker("network", "create", "--internal", IMAGE)
+        cls.addClassCleanup(docker, "network", "rm", cls.network)
+
+    def hosts(self, *names):
+        return containers.together(lambda name: Host(self, name), names)
+
+    def test_three_lines_make_a_cluster_that_outlives_restarts_and_the_same_lines(self):
+        ann, bo, cy, di = hosts = self.hosts("ann", "bo", "cy", "di")
+        manager, worker = ann.init()
+        for host, line in (bo, manager), (cy, manager), (di, worker):
+            host.sh(*line)
+            self.assertIn("https://", host.sh("dui", "status"))
+        net.wait_for("three managers vote", lambda: sorted(
+            it["part"] for it in ann.ask("managers")["managers"]) == ["leader", "voter", "voter"], 60)
+        net.wait_for("the worker sees all", lambda: set(di.alive()) == {"ann", "bo", "cy", "di"}, 60)
+        members = di.alive()
+        bo.sh("dui", "put", "--consistent", "colour", "blue")
+        self.assertRegex(cy.sh("dui", "invite"), r"dui join dui1\.")
+        self.assertIn("admin", di.refusal("dui", "invite"))
+        self.assertIn("sudo", ann.refusal("runuser", "--user", "nobody", "dui", "invite"))
+
+        self.assertEqual(ann.init(), [])
+        for invitation in cy.ask("invite", "list")["invitations"]:
+            cy.sh("dui", "invite", "revoke", invitation["id"])
+        bo.sh(*manager)
+        di.sh(*worker)
+        cy.sh("systemctl", "restart", "dui")
+        for host in hosts:
+            written = host.sh("sh", "-c", "journalctl --output export | tr -cd '[:print:]'; systemctl cat dui")
+            self.assertIn("ready", written)
+            for secret in manager[2], worker[2], host.sh("cat", "/var/lib/dui/local.token"):
+                self.assertFalse(secret in written, "a secret is in the journal or in the unit")
+            self.assertEqual((host.exposed_files(), host.shown("NRestarts")), ("", "0"))
+        docker("restart", "-t", 30, bo.container)
+        wait_for_boot(bo)
+        net.wait_for("the same members are back", lambda: all(host.alive() == members for host in hosts), 60)
+        self.assertEqual(bo.sh("dui", "get", "--consistent", "colour"), "blue")
+
+        ann.sh("dui", "expel", "di")
+        net.wait_for("the expelled service stays down", lambda: di.shown("ActiveState") == "failed", 60)
+        self.assertIn("expelled", di.sh("journalctl", "--unit", "dui"))
+
+    def test_a_refused_line_changes_nothing_flags_reach_the_service_and_a_purge_removes_them(self):
+        def state():
+            files = bo.sh("sh", "-c", "systemctl cat dui; ls /var/lib/dui /srv")
+            return bo.shown("ActiveState"), bo.alive(), files, bo.exposed_files()
+
+        ann, bo = self.hosts("ann", "bo")
+        revoked, line = ann.init("--client-port", "7700", "--cluster", "shop")
+        [invitation] = (it for it in ann.ask("invite", "list")["invitations"] if it["role"] == "manager")
+        ann.sh("dui", "invite", "revoke", invitation["id"])
+        before = state()
+        for why, wrong in {"cut off": ["dui", "join", line[2][:40], "--systemd"], "revoked": revoked,
+                           "needs root": ["runuser", "--user", "nobody", "--", *line],
+                           "--data-dir": [*line, "--data-dir", "/srv/dui"],
+                           "--config": [*line, "--config", "/etc/dui/dui.toml"]}.items():
+            self.assertIn(why, bo.refusal(*wrong))
+            self.assertEqual(state(), before, why)
+
+        bo.sh("dui", "tls", "self-signed", "--name", "bo", "--out", "/root/tls")
+        hidden = "--tls-cert", "/root/tls/server.pem", "--tls-key", "/root/tls/server.key"
+        self.assertIn("run the line again", bo.refusal(*line, *hidden))
+        note = '100%h "$HOME" \\é'
+        bo.sh(*line, "--name", "desk", "--tag", "zone=a", "--tag", f"note={note}")
+        net.wait_for("the worker has joined", lambda: "desk" in ann.alive(), 60)
+        [tags] = (it["tags"] for it in ann.ask("members")["members"] if it["name"] == "desk")
+        self.assertEqual(tags, {"zone": "a", "note": note})
+        self.assertIn(":7700/ui/", ann.sh("dui", "status"))
+        self.assertIn("has joined", bo.refusal("dui", "init", "--systemd"))
+        bo.install()
+        net.wait_for("the worker is back", lambda: set(bo.alive()) == {"ann", "desk"}, 60)
+
+        bo.sh("dpkg", "--purge", "dui")
+        self.assertEqual(bo.sh("find", "/etc", "/var/lib", "-name", "dui*"), "")
+
+    def test_a_backup_becomes_a_service_again_after_a_purge(self):
+        ann = Host(self, "ann")
+        ann.init()
+        ann.sh("dui", "put", "--consistent", "colour", "blue")
+        ann.sh("dui", "backup", "--secrets", "/root/secrets")
+        ann.sh("dui", "backup", "/root/backup")
+        ann.sh("dpkg", "--purge", "dui")
+        ann.install()
+        self.assertEqual(len(ann.init("--restore", "/root/backup", "--secrets", "/root/secrets")), 2)
+        self.assertEqual(ann.sh("dui", "get", "--consistent", "colour"), "blue")
 
 
 if __name__ == "__main__":

@@ -53,7 +53,13 @@ pub(super) async fn hand_over(flags: Flags, way: Way, role: &str) -> Result<Sock
     }
     // `enable` also makes systemd read the drop-in.
     systemctl("enable")?;
-    systemctl("start")?;
+    systemctl("start").map_err(|_| {
+        Failure::failed(format!(
+            "this host has its keys, but {UNIT} does not start: \"journalctl -u dui\" says why\n\
+             correct that, and run the line again; the user dui must be able to read each file \
+             that a flag names"
+        ))
+    })?;
     Screen::stdout().print(&Text::line(format!(
         "{UNIT} runs this {role}. \"journalctl -u dui\" shows its log."
     )))?;
