@@ -340,7 +340,7 @@ class Joining(unittest.TestCase):
         members = di.alive()
         bo.sh("dui", "put", "--consistent", "colour", "blue")
         self.assertRegex(cy.sh("dui", "invite"), r"dui join dui1\.")
-        self.assertIn("admin", di.refusal("dui", "invite"))
+        self.assertIn("on a manager", di.refusal("dui", "invite"))
         self.assertIn("sudo", ann.refusal("runuser", "--user", "nobody", "dui", "invite"))
 
         self.assertEqual(ann.init(), [])
