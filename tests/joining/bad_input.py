@@ -50,7 +50,7 @@ class BadInput(Story):
                 self.cannot_join(f"{cause}.*dui invite", host, token)
         self.cannot_join("only be a worker.*dui invite --role", host, good, "--role", "manager")
         self.serve(town.run(host, "join", good))
-        self.assertEqual(town.report(manager.host, "invite", "list")["hosts"], 3)
+        self.assertEqual(len(town.report(manager.host, "invite", "hosts")["hosts"]), 3)
 
     def test_many_wrong_tokens_fill_no_log_and_keep_no_host_out(self) -> None:
         (manager,) = self.begin(workers=0)

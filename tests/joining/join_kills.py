@@ -48,11 +48,12 @@ class Trials:
         shutil.rmtree(self.town.data_dir(node.host))
 
     def hosts(self, manager: net.Host) -> int:
-        return int(self.town.report(manager, "invite", "list")["hosts"])
+        return len(self.town.report(manager, "invite", "hosts")["hosts"])
 
     def init(self) -> None:
         node, what = self.interrupted("init")
-        worker = self.town.run(self.first, "join", node.tickets()[1])
+        self.town.until("it serves", lambda: self.town.serves(self.host))
+        worker = self.town.run(self.first, "join", self.town.invite(self.host))
         self.show.must(self.hosts(self.host) == 2, f"{what}: a worker joins, and the cluster has two hosts")
         self.wipe(node)
         self.wipe(worker)

@@ -90,7 +90,7 @@ class Hosts(Story):
         self.fails("may not write", worker.host, "put", "a", "b")
         self.fails("token|may not", worker.host, "get", "secret", "--consistent")
         for command in ("invite",), ("token", "list"), ("expel", manager.name):
-            self.fails("admin", worker.host, *command)
+            self.fails("on a manager", worker.host, *command)
         self.fails("only managers", worker.host, "backup", "--secrets", self.stage.dir / "secrets")
 
     def test_a_worker_is_expelled_under_load_while_a_node_is_down_and_the_leader_is_killed(self) -> None:

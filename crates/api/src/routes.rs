@@ -120,11 +120,12 @@ routes! {
         get "/v1/keys" Read keys::keys, direct;
         get "/v1/rights" Read rights::rights, direct;
         get "/v1/protection" Read access::protection, direct;
-        get "/v1/rollout" Admin access::rollout, direct;
-        get "/v1/tokens" Admin access::tokens;
+        get "/v1/rollout" Read access::rollout, direct;
+        get "/v1/hosts" Admin("hosts") access::hosts;
+        get "/v1/tokens" Admin("token") access::tokens;
         post "/v1/tokens" Admin("token") access::create_token [|_| access::TOKEN_BYTES_MAX];
         delete "/v1/tokens/{name}" Admin("token") access::revoke_token;
-        get "/v1/invitations" Admin access::invitations;
+        get "/v1/invitations" Admin("invite") access::invitations;
         post "/v1/invitations" Admin("invite") access::invite;
         delete "/v1/invitations/{id}" Admin("invite") access::revoke_invitation;
 
@@ -416,10 +417,14 @@ mod tests {
         ("get", "/v1/events/{name}", Some("read")),
         ("post", "/v1/events/{name}", Some("write")),
         ("get", "/v1/health", Some("read")),
+        ("get", "/v1/hosts", Some("admin")),
         ("delete", "/v1/instances/{id}", Some("write")),
         ("post", "/v1/instances/{id}/heartbeat", Some("write")),
         ("delete", "/v1/instances/{id}/maintenance", Some("write")),
         ("put", "/v1/instances/{id}/maintenance", Some("write")),
+        ("get", "/v1/invitations", Some("admin")),
+        ("post", "/v1/invitations", Some("admin")),
+        ("delete", "/v1/invitations/{id}", Some("admin")),
         ("get", "/v1/keys", Some("read")),
         ("get", "/v1/leader", Some("read")),
         ("post", "/v1/leader", Some("admin")),
@@ -439,13 +444,16 @@ mod tests {
         ("get", "/v1/managers:lag", Some("read")),
         ("get", "/v1/members", Some("read")),
         ("get", "/v1/members/{member}", Some("read")),
+        ("post", "/v1/members/{member}/expel", Some("admin")),
         ("post", "/v1/members/{member}/forget", Some("admin")),
         ("get", "/v1/members/{member}/why", Some("read")),
+        ("get", "/v1/protection", Some("read")),
         ("post", "/v1/queries/{name}", Some("write")),
         ("post", "/v1/queries/{name}/next", Some("write")),
         ("post", "/v1/recover", Some("admin")),
         ("put", "/v1/restore", Some("admin")),
         ("get", "/v1/rights", Some("read")),
+        ("get", "/v1/rollout", Some("read")),
         ("get", "/v1/self", Some("read")),
         ("get", "/v1/services", Some("read")),
         ("post", "/v1/services", Some("write")),
@@ -462,6 +470,9 @@ mod tests {
         ("get", "/v1/shared:keys", Some("read")),
         ("get", "/v1/status", Some("read")),
         ("get", "/v1/timeline", Some("read")),
+        ("get", "/v1/tokens", Some("admin")),
+        ("post", "/v1/tokens", Some("admin")),
+        ("delete", "/v1/tokens/{name}", Some("admin")),
         ("get", "/v1/views", Some("read")),
         ("get", "/v1/watch", Some("read")),
     ];

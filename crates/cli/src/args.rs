@@ -119,14 +119,14 @@ pub(crate) enum Command {
     /// join. By default, the node takes the name and the network address of this host. Its data
     /// directory is /var/lib/dui for root, and otherwise ~/.local/state/dui. The same line restarts it.
     Init(InitArgs),
-    /// Joins a cluster with a token of "dui init" or "dui invite", and runs a node.
+    /// Joins a protected cluster with a token, and runs a node.
     ///
     /// The token decides the role. The defaults are those of "dui init". The same line restarts the
     /// node, even after the token has expired.
     Join(JoinArgs),
     /// Prints a line with which new hosts join.
     Invite(InviteArgs),
-    /// Shuts a host out for good, and changes the cluster key on all others.
+    /// Shuts a host out for good, and changes the cluster key.
     ///
     /// The managers finish this by themselves, so you can interrupt the command, and repeat it.
     Expel(ExpelArgs),

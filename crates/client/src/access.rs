@@ -1,5 +1,7 @@
 //! Access: the tokens, the invitations and the protections of a cluster.
 
+use std::net::IpAddr;
+
 use hyper::Method;
 use hyper::header::CONTENT_TYPE;
 use serde::{Deserialize, Serialize};
@@ -137,8 +139,17 @@ pub struct Invitation {
 pub struct InvitationList {
     /// The oldest comes first.
     pub invitations: Vec<Invitation>,
-    /// How many hosts have joined so far, with the first one.
-    pub hosts: u64,
+    /// How many others have expired, are used up or were revoked.
+    pub ended: u64,
+}
+
+/// The hosts that can get the cluster key, whether their nodes run or not.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[non_exhaustive]
+pub struct HostList {
+    /// In the order in which they joined.
+    pub hosts: Vec<JoinedHost>,
 }
 
 /// How far the latest change of the tokens or of the cluster key has come.
@@ -244,6 +255,14 @@ impl Client {
             .await
     }
 
+    /// The hosts that have joined, and are not expelled.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn hosts(&self) -> Result<HostList, Error> {
+        self.json(Call::get("/v1/hosts"), OPERATE_TIMEOUT).await
+    }
+
     /// Shuts a host out, and begins a change of the cluster key: see [`Self::rollout`].
     ///
     /// # Errors
@@ -260,6 +279,29 @@ impl Client {
     /// See [`Error`].
     pub async fn rollout(&self) -> Result<Rollout, Error> {
         self.json(Call::get("/v1/rollout"), OPERATE_TIMEOUT).await
+    }
+
+    /// Accepts only a node whose certificate has `name`, and is signed by an authority that the node
+    /// sends along and that `is_ours` recognises. Dates do not count, so no clock matters.
+    #[cfg(feature = "tls")]
+    #[doc(hidden)]
+    #[must_use]
+    pub fn pinned(
+        mut self,
+        name: &'static str,
+        is_ours: impl Fn(&[u8]) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        self.reach.trust.pin(std::sync::Arc::new(is_ours));
+        self.reach.server_name = name.try_into().ok();
+        self.reconnected()
+    }
+
+    /// Connects from this address of the host.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_source(mut self, ip: IpAddr) -> Self {
+        self.reach.source = Some(ip);
+        self.reconnected()
     }
 
     /// The request with which a node gets its keys. It is sent once.

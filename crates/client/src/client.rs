@@ -62,7 +62,7 @@ const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
 #[derive(Clone, Debug)]
 pub struct Client {
     http: Http,
-    reach: Reach,
+    pub(crate) reach: Reach,
     pub(crate) nodes: Arc<Nodes>,
     pub(crate) timeout: Duration,
     pub(crate) request_ids: Arc<RequestIds>,
@@ -179,32 +179,9 @@ impl Client {
         self.reconnected()
     }
 
-    /// Accepts only a node whose certificate has `name`, and is signed by an authority that the node
-    /// sends along and that `is_ours` recognises. Dates do not count, so no clock matters.
-    #[cfg(feature = "tls")]
-    #[doc(hidden)]
-    #[must_use]
-    pub fn pinned(
-        mut self,
-        name: &'static str,
-        is_ours: impl Fn(&[u8]) -> bool + Send + Sync + 'static,
-    ) -> Self {
-        self.reach.trust.pin(Arc::new(is_ours));
-        self.reach.server_name = name.try_into().ok();
-        self.reconnected()
-    }
-
-    /// Connects from this address of the host.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_source(mut self, ip: IpAddr) -> Self {
-        self.reach.source = Some(ip);
-        self.reconnected()
-    }
-
     /// Replaces the connection pool, so that later requests use the current connection
     /// settings.
-    fn reconnected(mut self) -> Self {
+    pub(crate) fn reconnected(mut self) -> Self {
         self.http = self.reach.http();
         self
     }

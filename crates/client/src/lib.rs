@@ -71,7 +71,7 @@ mod watch;
 mod watch_event;
 
 pub use access::{
-    ApiToken, Expulsion, Invitation, InvitationList, JoinedHost, NewInvitation, NewToken,
+    ApiToken, Expulsion, HostList, Invitation, InvitationList, JoinedHost, NewInvitation, NewToken,
     Protection, Rollout, TokenList,
 };
 pub use binary::{Binary, EntryValue, Payload};

@@ -36,6 +36,7 @@ impl Host {
 pub(crate) struct Opened;
 
 pub(crate) struct Http {
+    pub(crate) is_enrolled: bool,
     node: Handle,
     drain: Duration,
 }
@@ -57,6 +58,7 @@ impl Opened {
         _: &mut Reloader,
     ) -> Result<Http, String> {
         Ok(Http {
+            is_enrolled: false,
             node: node.clone(),
             drain: config.drain,
         })

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use std::{fmt, io};
 
-use dui_node::core::Member;
+use dui_node::core::{Fatal, Member};
 use dui_node::health::Health;
 use dui_node::service::Service;
 use dui_node::{Handle, LeaveOutcome, Node};
@@ -150,7 +150,14 @@ impl Server {
             fatal = async { self.node.lock().await.stopped().await } => fatal,
             reason = self.http.expelled() => return Error::Config(reason),
         };
-        fatal.map_or(Error::Stopped, |it| Error::Config(it.to_string()))
+        match fatal {
+            Some(Fatal::Forgotten { .. }) if self.http.is_enrolled => {
+                let reason = "this node was forgotten or expelled: to join again, it needs an empty data directory and a line of \"dui invite\"";
+                tracing::error!(target: "dui", event = "expelled", reason);
+                Error::Config(reason.into())
+            }
+            fatal => fatal.map_or(Error::Stopped, |it| Error::Config(it.to_string())),
+        }
     }
 
     /// Leaves the cluster, closes all ports, and unlocks the data directory. It waits only a second

@@ -170,6 +170,7 @@ impl Town {
         self.world.host_mut(place).keys = keys.clone();
         let given = self.with(name, |peer, now| peer.replace_keys(now, keys));
         assert_eq!(given, Ok(()), "{name} has keys from the start on");
+        self.world.close_streams_of_removed_keys(place);
         self
     }
 

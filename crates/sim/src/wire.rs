@@ -118,6 +118,8 @@ pub(crate) struct Wire {
     /// second end is `None` until the connection is accepted.
     pub(crate) ends: [Option<End>; 2],
     pub(crate) to: SocketAddr,
+    /// The cluster key of the handshake.
+    pub(crate) key: dui_core::KeyFingerprint,
     pub(crate) opened_at: Ns,
     /// The time at which the connecting side can send its first frame. `None` while the stream is
     /// not connected.

@@ -53,10 +53,11 @@ fn check_keys(
         return Ok(());
     }
     let (name, level) = (client.name().unwrap_or_default(), level.as_str());
-    let detail = format!(
-        "'{name}' may not {level} {}: \"dui rights\" shows its keys",
-        named()
-    );
+    let remedy = match client.has_all_services() {
+        true => "on a worker, pass a token of \"dui token create\" with --token-file",
+        false => "\"dui rights\" shows its keys",
+    };
+    let detail = format!("'{name}' may not {level} {}: {remedy}", named());
     let refusal = Refusal::new(Code::RoleTooLow, detail);
     app.failures().note(&refusal, app.client_address());
     Err(refusal)

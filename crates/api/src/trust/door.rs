@@ -70,6 +70,13 @@ impl App {
     async fn grant(&self, knock: Knock, from: Option<IpAddr>) -> Result<Grant, Refusal> {
         let (enrolment, secrets) = self.secrets()?;
         let visit = verified(secrets, &knock, from)?;
+        let cluster = ask(self.handle().this()).await?.cluster.to_string();
+        if knock.cluster.as_ref().is_some_and(|it| *it != cluster) {
+            return Err(Refusal::new(
+                Code::BadInvitation,
+                format!("the invitation is for the cluster '{cluster}': leave out --cluster"),
+            ));
+        }
         let (sealed, ip) = (visit.standing.clone(), visit.host.ip.clone());
         let edit = Edit::Visit(visit.into());
         let service = self.handle().service().with_timeout(LEADER_MAX);
@@ -80,8 +87,12 @@ impl App {
         let (standing, bulletin) = match answer {
             Ok(answer) => {
                 let Answer {
-                    standing, bulletin, ..
+                    standing,
+                    mut bulletin,
+                    ..
                 } = accepted(answer)?;
+                // A running node has them, and they could keep a new key from passing a slow link.
+                bulletin.tokens.retain(|_| sealed.is_none());
                 (
                     standing.ok_or_else(|| {
                         Refusal::new(Code::NotDone, "the roster has just changed: try again")
@@ -114,7 +125,7 @@ impl App {
                 manager = is_manager, address = from.map(display),
             );
         }
-        let cluster = ask(self.handle().this()).await?.cluster.to_string();
+
         let grant = secrets.grant(
             cluster,
             standing,
@@ -171,6 +182,7 @@ fn verified(secrets: &Secrets, knock: &Knock, from: Option<IpAddr>) -> Result<Vi
         },
         standing,
         may_rename: knock.may_rename,
+        has_restored: knock.has_restored,
     })
 }
 

@@ -28,6 +28,11 @@ pub struct Knock {
     pub host: Host,
     #[prost(bool, tag = "6")]
     pub may_rename: bool,
+    #[prost(bool, tag = "7")]
+    pub has_restored: bool,
+    /// The name of the cluster, if the operator has given one.
+    #[prost(string, optional, tag = "8")]
+    pub cluster: Option<String>,
 }
 
 /// All that a node needs to take part.

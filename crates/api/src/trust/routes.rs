@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use axum::extract::State;
 use dui_client::{
-    ApiToken, Code, Expulsion, Invitation, InvitationList, JoinedHost, NewInvitation, NewToken,
-    Problem, Protection, Rollout, TokenList, parse_duration, rfc3339,
+    ApiToken, Code, Expulsion, HostList, Invitation, InvitationList, JoinedHost, NewInvitation,
+    NewToken, Problem, Protection, Rollout, TokenList, parse_duration, rfc3339,
 };
 use dui_kv::roster::{self, Bulletin, Edit, Host, Target};
 
@@ -204,7 +204,7 @@ pub(crate) async fn invitations(State(app): State<App>) -> Result<Json<Invitatio
     answer.invitations.sort_by_key(|it| it.created_ms);
     list.invitations
         .extend(answer.invitations.into_iter().map(shown_invitation));
-    list.hosts = answer.hosts;
+    list.ended = answer.ended;
     Ok(Json(list))
 }
 
@@ -251,6 +251,21 @@ pub(crate) async fn revoke_invitation(
     )))
 }
 
+/// The hosts that can get the cluster key, whether their nodes run or not.
+#[utoipa::path(
+    get, path = "/v1/hosts", operation_id = "listHosts", tag = "access",
+    responses((status = 200, body = HostList, description = "The hosts"), Always, Rostered)
+)]
+pub(crate) async fn hosts(State(app): State<App>) -> Result<Json<HostList>, Refusal> {
+    let (mut all, mut list) = (
+        call(&app, None, Wish::Hosts).await?.hosts,
+        HostList::default(),
+    );
+    all.sort_by_key(|it| it.joined_ms);
+    list.hosts.extend(all.into_iter().map(shown_host));
+    Ok(Json(list))
+}
+
 /// Shut a host out for good.
 ///
 /// The managers forget its node, revoke its invitation, and change the cluster key on all other
@@ -282,12 +297,12 @@ pub(crate) async fn expel(
         Wish::Bulletin,
     )
     .await?;
-    answer.siblings.sort_by_key(|it| Reverse(it.joined_ms));
+    answer.hosts.sort_by_key(|it| Reverse(it.joined_ms));
     let mut it = Expulsion::default();
     it.expelled
         .extend(answer.expelled.into_iter().map(shown_host));
     it.same_invitation
-        .extend(answer.siblings.into_iter().map(shown_host));
+        .extend(answer.hosts.into_iter().map(shown_host));
     Ok(Json(it))
 }
 

@@ -42,6 +42,8 @@ pub(crate) enum InviteCommand {
     List(ShowArgs),
     /// Ends an invitation. The hosts that have joined with it stay.
     Revoke(RevokeArgs),
+    /// Lists the hosts that have joined, whether their nodes run or not.
+    Hosts(ShowArgs),
 }
 
 #[derive(Debug, Args)]
@@ -122,6 +124,9 @@ pub(crate) struct TlsArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum TlsCommand {
     /// Prints the certificate of the cluster's own authority, for curl, etcdctl and browsers.
+    ///
+    /// The cluster's administrators can have it sign any name. So add it only to a browser profile
+    /// that you use for the dashboard, and not to the authorities of your system.
     Ca(Ask),
     /// Makes a certificate authority, a node certificate and a client certificate, valid for a
     /// year.

@@ -66,8 +66,9 @@ pub(crate) struct Ask {
     /// token itself [env: DUI_TOKEN_FILE].
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     pub(crate) token_file: Option<PathBuf>,
-    /// Logs in as this user. The password comes from --password-file, DUI_PASSWORD or the terminal.
-    #[arg(long, env = "DUI_USER", value_name = "NAME", hide_env_values = true, help_heading = HEADING)]
+    /// Logs in as this user. The password comes from --password-file, DUI_PASSWORD or the terminal
+    /// [env: DUI_USER].
+    #[arg(long, value_name = "NAME", help_heading = HEADING)]
     pub(crate) user: Option<String>,
     /// File with the password of --user.
     #[arg(long, env = "DUI_PASSWORD_FILE", value_name = "FILE", value_hint = ValueHint::FilePath, help_heading = HEADING)]

@@ -22,6 +22,7 @@ const NAMES_MAX: usize = 10;
 pub(crate) async fn invite(args: InviteArgs) -> Result<(), Failure> {
     match args.command {
         Some(InviteCommand::List(args)) => invitations(args).await,
+        Some(InviteCommand::Hosts(args)) => hosts(args).await,
         Some(InviteCommand::Revoke(args)) => {
             let it = client(&args.ask)?.revoke_invitation(&args.which).await?;
             let text = || {
@@ -74,6 +75,34 @@ async fn invitations(args: ShowArgs) -> Result<(), Failure> {
     screen.answer(args.json, &list, || table.render(screen.layout()))
 }
 
+async fn hosts(args: ShowArgs) -> Result<(), Failure> {
+    let (list, screen, clock) = (
+        client(&args.ask)?.hosts().await?,
+        Screen::stdout(),
+        args.times.clock(),
+    );
+    let mut table = Table::new(&["ID", "NAME", "ROLE", "ADDRESS", "JOINED", "INVITATION"]);
+    for it in list.hosts.iter().cloned() {
+        let (id, invitation) = (
+            format!("{:.12}", it.id),
+            it.invitation.unwrap_or_else(|| "-".into()),
+        );
+        table.row(
+            [
+                id,
+                it.name,
+                it.role,
+                it.ip,
+                clock.show(&it.joined_at),
+                invitation,
+            ]
+            .map(Cell::from)
+            .into(),
+        );
+    }
+    screen.answer(args.json, &list, || table.render(screen.layout()))
+}
+
 pub(crate) async fn create_token(args: CreateArgs) -> Result<(), Failure> {
     let (client, screen, mut new) = (client(&args.ask)?, Screen::stdout(), NewToken::default());
     let TokenRights {
@@ -100,7 +129,7 @@ pub(crate) async fn create_token(args: CreateArgs) -> Result<(), Failure> {
         })?;
         return Ok(screen.print(&Text::line(format!("the token {name} is in {file}")))?);
     }
-    let cluster = client.this().await?.cluster;
+    let cluster = client.status().await?.cluster;
     let made = client.create_token(&new).await?;
     screen.answer(args.json, &made, || {
         Text::line(made.token.as_deref().unwrap_or_default())
@@ -112,6 +141,11 @@ pub(crate) async fn create_token(args: CreateArgs) -> Result<(), Failure> {
     {
         let lacks_ca =
             ticket.pin.is_none() && ticket.addresses.iter().any(|it| it.starts_with("https:"));
+        if ticket.addresses.iter().any(|it| it.starts_with("http:")) {
+            stderr::write(
+                "This node has no TLS, so others on the network can read the token when it is used.\n",
+            );
+        }
         let is_word = cluster.starts_with(char::is_alphanumeric)
             && cluster
                 .chars()
@@ -173,7 +207,13 @@ pub(crate) async fn revoke_token(args: RevokeArgs) -> Result<(), Failure> {
 pub(crate) async fn ca(ask: &Ask) -> Result<(), Failure> {
     let ca = client(ask)?.protection().await?.ca;
     let ca = ca.ok_or_else(|| Failure::failed("only a cluster of \"dui init\" has an authority of its own: use the one that has signed --tls-cert"))?;
-    Ok(Screen::stdout().print(&ca.lines().map(Text::line).collect())?)
+    let is_pem = |it: char| it.is_ascii_graphic() || it == ' ' || it == '\n';
+    let text = if ca.chars().all(is_pem) {
+        ca.lines().map(Text::line).collect()
+    } else {
+        Text::line(ca)
+    };
+    Ok(Screen::stdout().print(&text)?)
 }
 
 pub(super) fn some_of(names: &[String]) -> String {

@@ -51,7 +51,7 @@ impl Target {
         let token = ask.token_file.as_deref().map(token::of_file);
         let mut token = token.transpose()?;
         let mut at = ask.address.clone();
-        let login = Login::of(ask).filter(|_| token.is_none());
+        let has_token_flag = token.is_some();
         let pin = context
             .as_ref()
             .and_then(|it| it.authority)
@@ -74,6 +74,7 @@ impl Target {
         if token.is_none() {
             token = token::of_environment()?;
         }
+        let login = Login::of(ask, token.is_some()).filter(|_| !has_token_flag);
         Ok(Self {
             addresses,
             at,

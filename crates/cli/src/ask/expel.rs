@@ -35,7 +35,7 @@ pub(crate) async fn expel(args: ExpelArgs) -> Result<(), Failure> {
         }
     };
     // Without a node there is nothing to wait for.
-    client.this().await?;
+    client.protection().await?;
     let expulsion = patiently(async || client.expel(&args.node).await).await?;
     for it in &expulsion.expelled {
         let revoked = it
@@ -124,8 +124,10 @@ fn remarks(expulsion: &Expulsion) -> Vec<String> {
             "The host may still know:",
             "- all shared entries, events and services up to now, and it may have changed them;",
             "- the tokens and passwords of the clients that used it, and what they read or wrote.",
-            "  Replace them: see \"dui token list\";",
+            "  Replace them: see \"dui token list\". If one was an administrator's, also look for",
+            "  strangers in \"dui invite list\" and \"dui invite hosts\";",
             "- its certificate, which is valid for its own address and names until it expires.",
+            "Make a new backup: the older ones know neither this expulsion nor the new key.",
         ],
     };
     all.extend(lines.iter().map(|it| (*it).to_owned()));

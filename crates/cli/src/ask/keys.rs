@@ -17,11 +17,19 @@ use crate::text::Text;
 
 /// Shows the fingerprints of the keys that each member has.
 pub(crate) async fn keys(ask: &Ask, json: bool) -> Result<(), Failure> {
-    let all = client(ask)?.all_keys().await?;
+    let client = client(ask)?;
+    let all = client.all_keys().await?;
+    let is_enrolled = !json && client.protection().await.is_ok_and(|it| it.ca.is_some());
     let screen = Screen::stdout();
     screen.answer(json, &all, || {
         let (members, keys) = (all.members.clone(), all.keys.clone());
-        let mut text = page(&KeyList { members, keys }, screen.layout());
+        let list = KeyList { members, keys };
+        if is_enrolled {
+            let note =
+                Text::line("this cluster keeps its keys itself, and \"dui expel\" changes them");
+            return [table(&list, screen.layout()), note].into_iter().collect();
+        }
+        let mut text = page(&list, screen.layout());
         if let Some(list) = &all.managers {
             text.push(Text::line(""));
             text.push(managers_keys::page(list, screen.layout()));
@@ -30,7 +38,7 @@ pub(crate) async fn keys(ask: &Ask, json: bool) -> Result<(), Failure> {
     })
 }
 
-fn page(list: &KeyList, layout: Layout) -> Text {
+fn table(list: &KeyList, layout: Layout) -> Text {
     let mut table = Table::new(&["NAME", "STATE", "KEYS"]);
     for member in &list.members {
         let keys: String = match &member.keys {
@@ -46,6 +54,11 @@ fn page(list: &KeyList, layout: Layout) -> Text {
     }
     let mut text = table.render(layout);
     text.push(Text::line(""));
+    text
+}
+
+fn page(list: &KeyList, layout: Layout) -> Text {
+    let mut text = table(list, layout);
     for line in advice(list) {
         text.push(Text::line(line));
     }

@@ -32,15 +32,20 @@ struct LoggedIn {
 }
 
 impl Login {
-    pub(super) fn of(ask: &Ask) -> Option<Self> {
-        Some(Self {
-            user: ask.user.clone().filter(|it| !it.is_empty())?,
-            file: ask
-                .password_file
-                .clone()
-                .filter(|it| !it.is_empty())
-                .map(PathBuf::from),
-        })
+    /// Scripts may use the variable `DUI_USER` for something else. So it yields to any token, and
+    /// counts only together with a password.
+    pub(super) fn of(ask: &Ask, has_token: bool) -> Option<Self> {
+        let file = ask
+            .password_file
+            .clone()
+            .filter(|it| !it.is_empty())
+            .map(PathBuf::from);
+        let has_password = file.is_some() || env::var_os("DUI_PASSWORD").is_some();
+        let variable = env::var("DUI_USER")
+            .ok()
+            .filter(|_| has_password && !has_token);
+        let user = ask.user.clone().or(variable).filter(|it| !it.is_empty())?;
+        Some(Self { user, file })
     }
 
     /// A process logs in once, however many clients it makes.
@@ -50,7 +55,14 @@ impl Login {
             return Ok(token.clone());
         }
         let (name, password) = self.credentials()?;
-        let request = json!({"name": name, "password": password.trim_end_matches(['\r', '\n'])});
+        let password = password
+            .split(['\r', '\n'])
+            .next()
+            .filter(|it| !it.is_empty());
+        let password = password.ok_or_else(|| {
+            Failure::usage("the password is empty: in a file, it is the first line")
+        })?;
+        let request = json!({"name": name, "password": password});
         // Clients are made outside of async code too.
         let asked = thread::spawn(move || {
             Ok::<LoggedIn, Failure>(

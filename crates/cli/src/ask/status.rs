@@ -95,7 +95,7 @@ fn picture(
     if let Some(it) = protection {
         record.field("survives", Cell::prose(survives(it)));
         record.field("dashboard", it.dashboard.as_str());
-        record.field("protected", Cell::prose(protected(it)));
+        record.field("security", Cell::prose(protected(it)));
     }
     let key = status.key.as_deref();
     let key = key.unwrap_or("none: packets are not encrypted");
@@ -153,7 +153,7 @@ fn protected(it: &Protection) -> String {
         (!names.is_empty()).then(|| format!("{start} {}", names.join(", ")))
     };
     Vec::from_iter(
-        [("by", true), ("not by", false)]
+        [("on:", true), ("off:", false)]
             .into_iter()
             .filter_map(part),
     )

@@ -76,6 +76,9 @@ pub(crate) async fn restore_at(client: &Client, file: &Path) -> Result<(), Failu
     match client.restore_above(open(file, client).await?, None).await {
         // An earlier start was killed just after its restore.
         Err(error) if error.is(Code::HasCluster) => Ok(()),
+        Err(error) if error.to_string().contains("--rename") => Err(Failure::config(
+            "the backup is of a cluster with another name: \"dui backup --verify\" shows it; pass it with --cluster",
+        )),
         restored => Ok(restored.map(drop)?),
     }
 }

@@ -112,7 +112,13 @@ fn read(path: &Path, file: io::Result<impl io::Read>) -> Result<Zeroizing<String
     let words = lines
         .flat_map(str::split_whitespace)
         .filter(|it| !["sudo", "dui", "join", "--systemd"].contains(it));
-    Ok(Zeroizing::new(words.collect()))
+    let token = Some(Zeroizing::new(String::from_iter(words))).filter(|it| !it.is_empty());
+    token.ok_or_else(|| {
+        Failure::usage(format!(
+            "{} has no token: \"dui invite\" prints one",
+            path.display()
+        ))
+    })
 }
 
 /// Starts this process anew, with the token on stdin. `ps` shows the arguments to everybody, and
@@ -131,7 +137,7 @@ fn hide(typed: &str, ticket: &Ticket) -> io::Result<std::convert::Infallible> {
     Err(command.env_remove("DUI_JOIN_TOKEN").stdin(stdin).exec())
 }
 
-/// Restores the backup, and prints the lines for other hosts as long as none has joined.
+/// Restores the backup, and prints the lines for other hosts. A restart prints no secret.
 async fn welcome(
     mut at: SocketAddr,
     backup: Option<PathBuf>,
@@ -142,31 +148,46 @@ async fn welcome(
     }
     // The node may run in this very thread, which must not wait for it or for a file.
     let apart = tokio::task::spawn_blocking(move || {
-        dui::runtime()?.block_on(async {
-            let client = ask::client_at(&[at.to_string()], &Address::default(), None)?;
-            // The same line restarts the node, also if the file is gone by then.
-let backup = backup.filter(|_| Home::at(Some(at)).is_none_or(|it| awaits_backup(&it.dir)));
-if let Some(file) = &backup { backup::restore_at(&client, file).await?; }
-let text = loop {
-                match lines(&client, backup.is_some(), is_service).await {
-                    Ok(text) => break text,
-                    Err(error) if error.may_pass() && !is_service => sleep(PAUSE).await,
-                    Err(error) => break Text::line(format!("There are no lines for other hosts ({error}). \"dui invite\" prints them.")),
-                }
-            };
-            if let Err(error) = Screen::stdout().print(&text) {
-                stderr::write(&format!("dui: cannot print the lines for other hosts: {error}; run \"dui invite\"\n"));
-            }
-            Ok(())
-        })
+        dui::runtime()?.block_on(greet(at, backup, is_service))
     });
     apart
         .await
         .map_err(|error| Failure::failed(error.to_string()))?
 }
 
+async fn greet(
+    at: SocketAddr,
+    mut backup: Option<PathBuf>,
+    is_service: bool,
+) -> Result<(), Failure> {
+    let client = ask::client_at(&[at.to_string()], &Address::default(), None)?;
+    // The same line restarts the node, also if the file is gone by then.
+    if backup
+        .take_if(|_| Home::at(Some(at)).is_some_and(|it| !awaits_backup(&it.dir)))
+        .is_some()
+    {
+        stderr::write("dui: this data directory is restored already, so the backup is not read\n");
+    }
+    if let Some(file) = &backup {
+        backup::restore_at(&client, file).await?;
+    }
+    let printed = loop {
+        match lines(&client, backup.is_some(), is_service).await {
+            Ok(text) => break Screen::stdout().print(&text).map_err(|it| it.to_string()),
+            Err(error) if error.may_pass() && !is_service => sleep(PAUSE).await,
+            Err(error) => break Err(error.to_string()),
+        }
+    };
+    if let Err(why) = printed {
+        let line = format!("dui: no lines for other hosts ({why}): \"dui invite\" prints them");
+        stderr::write(Text::line(line).as_str());
+    }
+    Ok(())
+}
+
 async fn lines(client: &Client, is_restored: bool, is_service: bool) -> Result<Text, Error> {
-    if !is_restored && client.invitations().await?.hosts > 1 {
+    let made = client.invitations().await?;
+    if !is_restored && made.invitations.len() as u64 + made.ended >= 2 {
         return Ok(Text::line(
             "This cluster exists already. \"dui invite\" prints a line for a new host.",
         ));
@@ -186,8 +207,16 @@ async fn lines(client: &Client, is_restored: bool, is_service: bool) -> Result<T
         "To add a worker:",
         &line("worker").await?,
         "Both lines are secrets, and last 24 hours. \"dui invite\" prints new ones.",
-        "No backup has the secrets of the cluster. Save them once, away from the managers:",
+        "No backup has the secrets of the cluster. Keep a copy away from the managers:",
         "    dui backup --secrets dui.secrets",
     ];
-    Ok(lines.into_iter().map(Text::line).collect())
+    let mut text: Text = lines.into_iter().map(Text::line).collect();
+    if is_restored {
+        let notes = [
+            "The tokens are those of the backup: see \"dui token list\", and revoke again what you had",
+            "revoked since. If a worker does not return by itself, run the line for workers there.",
+        ];
+        text.push(notes.into_iter().map(Text::line).collect());
+    }
+    Ok(text)
 }

@@ -398,6 +398,7 @@ mod tests {
     fn the_defaults_are_those_of_an_embedded_node() {
         let defaults: Vec<_> = TABLE.iter().map(|it| (it.name, it.default)).collect();
         let shown = format!("{:?}", config(&defaults)).replace("asked: true", "asked: false");
+        let shown = shown.replace(r#"chosen: {"bind", "cluster", "role"}"#, "chosen: {}");
         assert_eq!(shown, format!("{:?}", Config::new()));
     }
 

@@ -9,7 +9,7 @@ use super::table::TABLE;
 
 /// The environment variables that contain secrets. They are not in the table of settings, because
 /// `--print-config` prints all settings in that table.
-const SECRETS: [&str; 3] = ["DUI_KEY", "DUI_TOKEN", "DUI_PASSWORD"];
+const SECRETS: [&str; 4] = ["DUI_KEY", "DUI_USER", "DUI_TOKEN", "DUI_PASSWORD"];
 
 /// The environment variables that `dui lock` and `dui elect` pass to the user's command.
 const LOCK: [&str; 2] = ["DUI_LOCK", "DUI_TOKEN_REVISION"];

@@ -77,6 +77,11 @@ fn told(method: &str, path: &str) -> Value {
             "member": member(), "awareness": 3, "namesakes": [member()],
             "story": [{"at": HOSTILE, "what": HOSTILE, "by": HOSTILE, "detail": HOSTILE}],
         }),
+        (_, ["protection"]) => json!({
+            "cluster_key": true, "managers_key": true, "tokens": true, "tls": true, "voters": 1,
+            "dashboard": HOSTILE,
+        }),
+        (_, ["tokens" | "invitations" | "hosts" | "rollout", ..] | [.., "expel"]) => access(),
         (_, ["status"]) => status(),
         (_, ["health"]) => json!({"ready": false, "conditions": [{
             "name": HOSTILE, "node": HOSTILE, "severity": "critical", "unready": true,
@@ -297,4 +302,25 @@ fn stream_of_events() -> String {
     ];
     let told = events.map(|(name, data)| format!("event: {name}\nid: 1\ndata: {data}\n\n"));
     told.concat()
+}
+
+/// It has the fields of all answers about tokens, invitations and hosts.
+fn access() -> Value {
+    let row = json!({
+        "id": HOSTILE, "name": HOSTILE, "role": HOSTILE, "prefixes": [HOSTILE], "services": [HOSTILE],
+        "created_at": HOSTILE, "expires_at": HOSTILE, "joined_at": HOSTILE, "token": HOSTILE,
+        "context": HOSTILE, "used": 1, "tls_names": [], "ip": HOSTILE, "invitation": HOSTILE,
+        "steps_left": 0, "waiting": [], "absent": [HOSTILE], "ended": 0,
+    });
+    let mut all = row.clone();
+    for list in [
+        "tokens",
+        "invitations",
+        "hosts",
+        "expelled",
+        "same_invitation",
+    ] {
+        all[list] = json!([row]);
+    }
+    all
 }

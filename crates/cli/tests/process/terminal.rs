@@ -119,6 +119,14 @@ const ASKING: &[&[&str]] = &[
     &["export"],
     &["leave", "--wait"],
     &["forget", "bo"],
+    &["expel", "bo"],
+    &["invite"],
+    &["invite", "list"],
+    &["invite", "hosts"],
+    &["invite", "revoke", "2a"],
+    &["token", "list"],
+    &["token", "revoke", "ci"],
+    &["token", "create", "--role=read", "--name=ci"],
     &["recover", "--shared", "keep"],
     &["recover", "--quorum", "--yes"],
     &["recover", "--reset", "--yes"],
@@ -141,6 +149,8 @@ const ASKING: &[&[&str]] = &[
 /// node. `bench`, `health` and `import` print such text only in error messages. `backup` does not
 /// write to a terminal.
 const OTHERS: &[&str] = &[
+    "init",
+    "join",
     "bench",
     "context",
     "import",

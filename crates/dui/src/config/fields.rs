@@ -1,9 +1,10 @@
 //! Fields: what a configuration holds, and its defaults.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr};
 use std::num::NonZeroU32;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use dui_node::kv::{Level, Limits};
@@ -16,6 +17,8 @@ use super::http::HttpConfig;
 
 /// The file in the data directory of a host that `dui init` or `dui join` has set up.
 pub(crate) const PAPERS: &str = "host.papers";
+/// The token for the commands of such a host.
+pub(crate) const TOKEN_FILE: &str = "local.token";
 
 /// The settings of a node.
 ///
@@ -135,11 +138,12 @@ impl Config {
         if self.http.way.is_some() {
             return true;
         }
-        // The start reports a directory that cannot be read.
+        // A node that has lost its papers must not start without protection.
+        let was_enrolled = |dir| has_file(dir, TOKEN_FILE) && has_file(dir, "bulletin");
         self.node
             .data_dir
-            .as_ref()
-            .is_some_and(|it| matches!(it.join(PAPERS).try_exists(), Ok(true)))
+            .as_deref()
+            .is_some_and(|dir| has_file(dir, PAPERS) || was_enrolled(dir))
     }
 
     /// The ports of HTTP, with their names.
@@ -149,5 +153,16 @@ impl Config {
         return self.http.ports();
         #[cfg(not(feature = "http"))]
         std::iter::empty()
+    }
+}
+
+/// In doubt it has, unless the directory itself cannot be used, which the start reports.
+pub(crate) fn has_file(dir: &Path, name: &str) -> bool {
+    match dir.join(name).try_exists() {
+        Ok(exists) => exists,
+        Err(error) => !matches!(
+            error.kind(),
+            ErrorKind::PermissionDenied | ErrorKind::NotADirectory
+        ),
     }
 }

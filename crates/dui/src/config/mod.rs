@@ -7,8 +7,8 @@ mod host;
 mod http;
 mod setters;
 
-#[cfg(feature = "http")]
-pub(crate) use fields::PAPERS;
 pub use fields::{Config, Program};
+#[cfg(feature = "http")]
+pub(crate) use fields::{PAPERS, TOKEN_FILE, has_file};
 #[cfg(feature = "http")]
 pub(crate) use http::{HttpConfig, Way};

@@ -43,7 +43,7 @@ pub(crate) struct Guarded {
 
 pub(crate) struct Http {
     pub(crate) app: App,
-    is_enrolled: bool,
+    pub(crate) is_enrolled: bool,
     /// Gets the reason if the host is expelled.
     expelled: watch::Sender<Option<String>>,
     /// Those of the client port and of the health port.

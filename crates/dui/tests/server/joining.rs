@@ -358,4 +358,12 @@ async fn a_directory_stays_with_its_cluster() {
         assert!(why.contains(words), "{words}: {why}");
     }
     assert!(!config(&place, "new").is_enrolled());
+    settled(&client(&first)).await;
+    first.shutdown().await.unwrap();
+    fs::remove_file(place.path("first/host.papers")).unwrap();
+    assert!(
+        refusal(config(&place, "first"))
+            .await
+            .contains("lost its keys")
+    );
 }

@@ -16,6 +16,9 @@ pub struct Sight {
     pub now: Duration,
     /// The id of the cluster, while it has a leader. A restore changes it.
     pub cluster: Option<u64>,
+    /// Whether this is a worker that hears a manager. Its key is right then, and thousands of
+    /// requests would only delay an election.
+    pub hears_manager: bool,
     /// The step of the rotation in the node's bulletin.
     pub announced: u64,
     /// Whether its address differs from that of its last request.
@@ -45,7 +48,7 @@ impl Renewal {
     }
 
     pub fn is_due(&mut self, sight: &Sight) -> bool {
-        if sight.cluster.is_some() {
+        if sight.cluster.is_some() || sight.hears_manager {
             self.led_at = sight.now;
         }
         let Some((last, was_confirmed)) = self.last else {

@@ -49,6 +49,9 @@ pub struct Visit {
     /// Whether nobody has chosen the name, so that it yields to that of another host.
     #[prost(bool, tag = "4")]
     pub may_rename: bool,
+    /// Whether this manager has just restored the roster from a backup.
+    #[prost(bool, tag = "5")]
+    pub has_restored: bool,
 }
 
 /// The host that an operator means.
@@ -113,6 +116,12 @@ impl Roster {
             Edit::Visit(visit) => {
                 patch.authority = Some(visit.authority.clone());
                 patch.rotation = Some(Rotation::default());
+                // New secrets follow a theft, and an administrator could get them by an invitation.
+                let tokens = self.tokens.values().filter(|_| !self.authority.is_empty());
+                let of_admins = tokens.filter(|it| it.line.starts_with("admin:"));
+                patch
+                    .removed_tokens
+                    .extend(of_admins.map(|it| it.name.clone()));
                 Self::default().visit(visit, world, &mut patch)?;
             }
             Edit::Expel(target) => {
@@ -135,7 +144,7 @@ impl Roster {
         Ok((patch != Patch::default()).then_some(Patch { revision, ..patch }))
     }
 
-    /// The rows of one host. It has several if its directory was wiped, and it has joined again.
+    /// The rows of one host. A worker has several if its directory was wiped, and it has joined again.
     pub fn named(
         &self,
         Target { text, node }: &Target,
@@ -145,40 +154,41 @@ impl Roster {
             let why = "this cluster was not made by \"dui init\", so its keys are in your files: run \"dui forget\", and change the cluster key as \"dui keys --help\" says";
             return Err(Refused::new("own_files", why));
         }
-        let ways: [&dyn Fn(&Host) -> bool; 3] = [
-            &|it| it.name == *text,
-            &|it| !node.is_empty() && it.node == *node,
-            &|it| {
-                text.len() >= ID_CHARS_MIN && (it.id.starts_with(text) || it.node.starts_with(text))
-            },
-        ];
-        for is_meant in ways {
-            let all = self
-                .hosts
-                .values()
-                .map(|it| &**it)
-                .filter(|it| is_meant(it));
-            let (gone, found): (Vec<_>, Vec<_>) = all.partition(|it| self.is_expelled(&it.id));
-            let live = found.iter().filter(|it| (world.is_live)(&it.node)).count();
-            match found.first() {
-                None if gone.is_empty() => {}
-                None => return Ok(gone),
-                Some(first) if live < 2 && found.iter().all(|it| it.ip == first.ip) => {
-                    return Ok(found);
-                }
-                Some(_) => {
-                    let some = found
-                        .iter()
-                        .take(8)
-                        .map(|it| format!("{} at {}", it.id, it.ip));
-                    let some = some.collect::<Vec<_>>().join(", ");
-                    let why = format!("{} hosts match: pass the id of one: {some}", found.len());
-                    return Err(Refused::new("ambiguous_name", why));
-                }
+        let all = || self.hosts.values().map(|it| &**it);
+        let mut meant: Vec<_> = all()
+            .filter(|it| it.name == *text || !node.is_empty() && it.node == *node)
+            .collect();
+        if meant.is_empty() && text.len() >= ID_CHARS_MIN {
+            meant.extend(all().filter(|it| it.id.starts_with(text) || it.node.starts_with(text)));
+        }
+        let (gone, found): (Vec<_>, Vec<_>) =
+            meant.into_iter().partition(|it| self.is_expelled(&it.id));
+        let live = found.iter().filter(|it| (world.is_live)(&it.node)).count();
+        match found[..] {
+            [] if gone.is_empty() => {
+                let why = "no host has this name or id: see \"dui invite hosts\". A member that is not there runs with the key of another host";
+                Err(Refused::new("unknown_member", why))
+            }
+            [] => Ok(gone),
+            [_] => Ok(found),
+            [first, ..]
+                if live < 2 && found.iter().all(|it| it.ip == first.ip && !it.is_manager) =>
+            {
+                Ok(found)
+            }
+            _ => {
+                let some = found
+                    .iter()
+                    .take(8)
+                    .map(|it| format!("{} at {}", it.id, it.ip));
+                let some = some.collect::<Vec<_>>().join(", ");
+                let why = format!(
+                    "{} hosts match: pass the id of one, and see \"dui invite hosts\": {some}",
+                    found.len()
+                );
+                Err(Refused::new("ambiguous_name", why))
             }
         }
-        let why = "no host has joined with this name or id. If it is a member, it runs with the key of another host: expel that one";
-        Err(Refused::new("unknown_member", why))
     }
 
     fn add_token(&self, new: &Token, now_ms: u64, patch: &mut Patch) -> Result<(), Refused> {
@@ -226,7 +236,15 @@ impl Roster {
         }
         // An invitation that has ended stays while there is room, to tell a late host why.
         if self.invitations.len() >= INVITATIONS_MAX {
-            let ended = self.invitations().filter(|it| it.flaw(now_ms).is_some());
+            let names_manager = |id: &str| {
+                self.bulletin()
+                    .managers
+                    .iter()
+                    .any(|it| it.invitation == id)
+            };
+            let ended = self
+                .invitations()
+                .filter(|it| it.flaw(now_ms).is_some() && !names_manager(&it.id));
             let oldest = ended.min_by_key(|it| it.created_ms).ok_or_else(|| {
                 let why = format!(
                     "a cluster has at most {INVITATIONS_MAX} open invitations: revoke some"
@@ -273,6 +291,12 @@ impl Roster {
         if let Some(standing) = &visit.standing {
             self.catch_up(standing, patch);
         }
+        // The backup cannot know which of them were revoked later.
+        if visit.has_restored && host.is_manager && known.is_none() {
+            self.invitations
+                .keys()
+                .for_each(|id| self.revoke(id, patch));
+        }
         // Expelling a host forgets its node, so it must not claim that of another.
         if host.node != said.node
             && !said.node.is_empty()
@@ -283,7 +307,11 @@ impl Roster {
         host.ip.clone_from(&said.ip);
         (host.client_port, host.peer_port) = (said.client_port, said.peer_port);
         if host.is_manager {
-            host.tls_names.extend(said.tls_names.iter().cloned());
+            let invited = self
+                .invitations
+                .get(&*host.invitation)
+                .map_or(&[][..], |it| &it.tls_names);
+            host.tls_names = [invited, &said.tls_names].concat();
             host.tls_names.sort();
             host.tls_names.dedup();
         }

@@ -84,7 +84,7 @@ impl Leader {
             authority: "ours".into(),
             host,
             standing,
-            may_rename: false,
+            ..Visit::default()
         })))?;
         Ok(self.store.roster().standing(&id).unwrap())
     }
@@ -250,4 +250,86 @@ fn tokens_have_one_name_each_and_a_limit_until_they_expire() {
         Some(100)
     );
     refused(leader.expel("ann"), "own_files");
+}
+
+#[test]
+fn the_name_of_an_expelled_host_hides_no_member() {
+    let mut leader = Leader::founded();
+    let [_, thief] = ["ann", "thief"].map(|it| {
+        leader
+            .joins(
+                Host {
+                    node: it.into(),
+                    ..host(it)
+                },
+                "any",
+            )
+            .unwrap()
+    });
+    let renamed = Edit::Expel(Target {
+        text: "ann".into(),
+        node: "thief".into(),
+    });
+    refused(leader.edit(renamed.clone()), "ambiguous_name");
+    leader.expel("ann").and(leader.edit(renamed)).unwrap();
+    refused(leader.returns(&thief), "expelled");
+}
+
+#[test]
+fn a_restore_ends_all_invitations() {
+    let (mut leader, host_of_restore) = (
+        Leader::founded(),
+        Host {
+            is_manager: true,
+            ..host("new")
+        },
+    );
+    let standing = Some(Standing {
+        host: host_of_restore.clone(),
+        ..Standing::default()
+    });
+    let visit = Visit {
+        authority: "ours".into(),
+        host: host_of_restore,
+        standing,
+        has_restored: true,
+        may_rename: false,
+    };
+    leader.edit(Edit::Visit(visit.into())).unwrap();
+    refused(leader.joins(host("thief"), "any"), "revoked");
+}
+
+#[test]
+fn new_secrets_end_all_hosts_and_the_tokens_of_administrators() {
+    let mut leader = Leader::founded();
+    for role in ["admin", "write"] {
+        leader
+            .edit(Edit::AddToken(Token {
+                name: role.into(),
+                line: format!("{role}:"),
+                ..Token::default()
+            }))
+            .unwrap();
+    }
+    let standing = Some(Standing {
+        host: host("new"),
+        ..Standing::default()
+    });
+    let visit = Visit {
+        authority: "others".into(),
+        host: host("new"),
+        standing,
+        ..Visit::default()
+    };
+    leader.edit(Edit::Visit(visit.into())).unwrap();
+    let roster = leader.store.roster();
+    assert!(roster.hosts().map(|it| &it.id).eq(["new"]));
+    assert!(
+        roster
+            .bulletin()
+            .tokens
+            .iter()
+            .map(|it| &it.name)
+            .eq(["write"])
+    );
 }

@@ -24,6 +24,7 @@ impl World {
         let end = End::new(from, host.life, stream, host.outer);
         let wire = self.wires.insert(Wire {
             ends: [Some(end), None],
+            key: host.keys.fingerprint(),
             to,
             opened_at: self.now,
             ready_at: None,
@@ -58,6 +59,22 @@ impl World {
         if let Some((wire, end)) = self.end_of(from, stream) {
             self.drop_stream(from, stream);
             self.transmit(wire, end, Segment::Fin);
+        }
+    }
+
+    /// Closes the streams that were opened with a key that the host no longer has, as a node does.
+    pub(crate) fn close_streams_of_removed_keys(&mut self, place: Place) {
+        let host = &self.hosts[place];
+        let is_removed = |wire: &Wire| host.keys.find(wire.key).is_none();
+        let ends = host
+            .process
+            .iter()
+            .flat_map(|it| it.streams.values().copied());
+        for (wire, end) in
+            Vec::from_iter(ends.filter(|it| self.wires.get(it.0).is_some_and(is_removed)))
+        {
+            self.transmit(wire, end, Segment::Fin);
+            self.reset(wire, end, EndOfStream::Broken);
         }
     }
 

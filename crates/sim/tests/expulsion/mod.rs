@@ -73,7 +73,7 @@ fn visit(standing: &Standing) -> Edit {
         authority: "ours".into(),
         host: standing.host.clone(),
         standing: Some(standing.clone()),
-        may_rename: false,
+        ..Visit::default()
     }))
 }
 
@@ -190,6 +190,8 @@ impl Trial {
         let is_told = self.follows(index) && self.gets_through();
         let is_led = self.term.is_some_and(|it| self.believes_in(index, it.0))
             || self.bug == Some(Bug::WaitsForNews);
+        let hears_manager =
+            index >= MANAGERS && (0..MANAGERS).any(|it| self.believes_in(index, it));
         let node = &mut self.nodes[index];
         node.stored = node.standing.clone();
         if is_told {
@@ -200,6 +202,7 @@ impl Trial {
             cluster: is_led.then_some(1),
             announced: node.announced,
             has_moved: false,
+            hears_manager,
             life: secs(86_400),
         };
         // A thief asks all the time.

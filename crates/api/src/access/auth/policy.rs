@@ -104,6 +104,10 @@ impl Principal {
         if role >= needed {
             return Ok(());
         }
+        if self.has_all_services() {
+            let detail = "on a worker, commands only see the cluster and run services: run this one on a manager";
+            return Err(Refusal::new(Code::RoleTooLow, detail));
+        }
         let detail = format!(
             "'{name}' has the role {role}, and this request needs {needed}: use a token with that role"
         );
@@ -145,7 +149,7 @@ impl Policy {
         match (self, token, certificate) {
             (Self::Nobody, ..) => Err(tokens_not_read()),
             (_, Some(token), _) if token.starts_with(TOKEN_START) => {
-                let detail = "this token was revoked, has expired, or is of another cluster: \"dui token create\" makes a new one";
+                let detail = "this token was revoked, has expired, or is of another cluster: get a new one from \"dui token create\" on a manager. If it is that of a context, \"dui context use\" leaves that";
                 self.find(token)
                     .map(Principal::Token)
                     .ok_or_else(|| Refusal::new(Code::WrongToken, detail))

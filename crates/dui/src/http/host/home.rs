@@ -21,11 +21,11 @@ use tokio::net::UnixListener;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use crate::config::TOKEN_FILE;
 use crate::files::text_file;
 use crate::files::token::Secret;
 
 pub(super) const CA_FILE: &str = "ca.pem";
-pub(super) const TOKEN_FILE: &str = "local.token";
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 const BYTES_MAX: u64 = 8 << 10;
 /// The pause after a failure to accept, such as a lack of file descriptors.

@@ -7,7 +7,7 @@ use dui_api::App;
 use dui_api::trust::{Enrolment, Grant};
 use dui_client::{Code, Error};
 use dui_node::Handle;
-use dui_node::core::MemberState;
+use dui_node::core::{MemberState, Role};
 use dui_node::kv::roster::{Host, Renewal, Sight};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
@@ -67,7 +67,7 @@ impl Keeper {
         app.enrol(enrolment, &papers.local_token());
         app.recall_tokens(bulletin).await;
         let url = config.http.advertise_client_url.as_deref();
-        let advertised = url.and_then(|it| {
+        let advertised: Option<String> = url.and_then(|it| {
             Some(
                 it.split_once("//")?
                     .1
@@ -77,6 +77,25 @@ impl Keeper {
                     .into(),
             )
         });
+        let Host {
+            is_manager,
+            ip,
+            tls_names,
+            ..
+        } = &grant.standing.host;
+        if let Some(name) = &advertised
+            && !is_manager
+            && config.http.tls_cert.is_none()
+            && !tls_names
+                .iter()
+                .chain([ip])
+                .any(|it| it.eq_ignore_ascii_case(name))
+        {
+            tracing::warn!(
+                target: "dui", event = "name_not_certified", name,
+                remedy = "a worker gets further names only from \"dui invite --tls-name\"",
+            );
+        }
         Ok(Self {
             app: app.clone(),
             node: node.clone(),
@@ -143,6 +162,9 @@ impl Keeper {
                     .and(consistent.header().await)
                     .map(|it| it.cluster_id),
                 announced: bulletin.step,
+                hears_manager: leader.is_none()
+                    && this.role == Role::Worker
+                    && self.hears_manager().await,
                 has_moved: said != told,
                 life: Duration::from_millis(grant.life_ms),
             };
@@ -183,6 +205,13 @@ impl Keeper {
                 _ = bulletins.changed() => {}
             }
         }
+    }
+
+    async fn hears_manager(&self) -> bool {
+        let members = self.node.members().await.unwrap_or_default();
+        members
+            .iter()
+            .any(|it| it.role == Role::Manager && it.state == MemberState::Alive)
     }
 
     fn grant(&self) -> Grant {

@@ -109,6 +109,7 @@ impl Papers {
             secret: self.secret.clone(),
             seal: self.grant.iter().flat_map(|it| it.seal.clone()).collect(),
             tls_key: TlsKey::read(&self.tls_key)?.public(),
+            has_restored: self.restores && !self.is_listed,
             host,
             ..Knock::default()
         })

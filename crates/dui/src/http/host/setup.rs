@@ -16,10 +16,10 @@ use dui_node::{Location, PeerPlace, Place, Port, Reserved};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
-use super::home::{CA_FILE, TOKEN_FILE};
+use super::home::CA_FILE;
 use super::managers;
 use super::papers::{Chosen, Papers, keyring, read_secrets};
-use crate::config::{Config, PAPERS, Way};
+use crate::config::{Config, PAPERS, TOKEN_FILE, Way, has_file};
 
 /// For how long a join tries again, as during an election.
 const JOIN_MAX: Duration = Duration::from_secs(8);
@@ -78,11 +78,17 @@ impl Host {
         refuse_own_keys(config)?;
         let dir = config.node.data_dir.clone().map_or_else(default_dir, Ok)?;
         let reserved = Reserved::open(&dir).map_err(|error| error.to_string())?;
-        let papers = usable(
-            Papers::read(&dir)?,
-            config.http.way.as_ref(),
-            reserved.has_cluster,
-        );
+        let papers = Papers::read(&dir)?;
+        if papers.is_none()
+            && (reserved.has_cluster || config.http.way.is_none())
+            && has_file(&dir, TOKEN_FILE)
+        {
+            return Err(format!(
+                "data directory {} has lost its keys: put back a copy of its file {PAPERS}, however old, or join again with an empty directory",
+                dir.display()
+            ));
+        }
+        let papers = usable(papers, config.http.way.as_ref(), reserved.has_cluster);
         let papers = papers.map_err(|why| format!("data directory {} {why}", dir.display()))?;
         let granted = papers.as_ref().and_then(|it| it.grant.as_ref());
         let is_invited = config
@@ -201,6 +207,10 @@ impl Host {
         self.store(&papers).await?;
         let mut knock = papers.knock(said)?;
         (knock.invitation, knock.may_rename) = (ticket.secret.into(), config.node.name.is_none());
+        knock.cluster = config
+            .chosen
+            .contains("cluster")
+            .then(|| config.node.cluster.to_string());
         let until = Instant::now() + JOIN_MAX;
         let grant = loop {
             let errors =

@@ -28,7 +28,9 @@ pub enum Wish {
     /// Any member may ask for this, as each may know the token file.
     Bulletin = 0,
     Invitations = 1,
+    /// It has only names of members, so any of them may ask.
     Progress = 2,
+    Hosts = 3,
 }
 
 #[derive(Clone, Message)]
@@ -58,12 +60,12 @@ pub struct Answer {
     pub standing: Option<Standing>,
     #[prost(message, repeated, tag = "7")]
     pub expelled: Vec<Host>,
-    /// The other hosts that have joined with the invitations of `expelled`.
+    /// All hosts, or the others that have joined with the invitations of `expelled`.
     #[prost(message, repeated, tag = "8")]
-    pub siblings: Vec<Host>,
-    /// With the invitations: how many hosts have joined.
+    pub hosts: Vec<Host>,
+    /// With the invitations: how many are no longer open.
     #[prost(uint64, tag = "9")]
-    pub hosts: u64,
+    pub ended: u64,
 }
 
 impl Service {
@@ -185,7 +187,7 @@ impl Answer {
                             .iter()
                             .any(|it| it.invitation == other.invitation)
                 };
-                self.siblings = roster.hosts().filter(shares).cloned().collect();
+                self.hosts = roster.hosts().filter(shares).cloned().collect();
             }
             Edit::AddToken(_) | Edit::RevokeToken(_) | Edit::Advance(_) => {}
         }
@@ -237,7 +239,7 @@ impl Call for Ask {
             }
             _ => String::new(),
         };
-        if self.edit.is_some() || self.wish() != Wish::Bulletin {
+        if self.edit.is_some() || matches!(self.wish(), Wish::Invitations | Wish::Hosts) {
             service.require_here(Level::Admin, &command)?;
         }
         let roster = store.roster().clone();
@@ -259,8 +261,9 @@ impl Call for Ask {
                 let now_ms = clock::wall_ms();
                 let open = roster.invitations().filter(|it| it.flaw(now_ms).is_none());
                 answer.invitations = open.cloned().collect();
-                answer.hosts = (roster.hosts().count() + roster.expelled().count()) as u64;
+                answer.ended = (roster.invitations().count() - answer.invitations.len()) as u64;
             }
+            Wish::Hosts => answer.hosts.extend(roster.hosts().cloned()),
             Wish::Progress if answer.refused.is_none() => {
                 (answer.progress, answer.steps_left) = service.progress().await?
             }

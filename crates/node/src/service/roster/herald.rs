@@ -7,6 +7,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::mem::take;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,6 +28,8 @@ pub const QUERY: &str = "dui/bulletin";
 const QUERY_TIME: Duration = Duration::from_secs(5);
 /// Each query needs a connection.
 const TOGETHER_MAX: usize = 64;
+/// After this time, a silent member no longer holds up the others.
+const TURN_MAX: Duration = Duration::from_millis(200);
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The same while a change spreads.
 const HURRY: Duration = Duration::from_millis(20);
@@ -184,10 +187,14 @@ async fn tell(
 ) -> Process {
     loop {
         let place = together.acquire().await;
-        let answers = node
-            .query(vec![process.0], QUERY.into(), edition.into(), QUERY_TIME)
-            .await;
+        let mut asking =
+            pin!(node.query(vec![process.0], QUERY.into(), edition.into(), QUERY_TIME));
+        let soon = timeout(TURN_MAX, &mut asking).await;
         drop(place);
+        let answers = match soon {
+            Ok(answers) => answers,
+            Err(_) => asking.await,
+        };
         match answers.unwrap_or_default().pop().map(|it| it.payload) {
             // Another edition, as opposed to what the `--handler` of an older node prints.
             Some(Ok(theirs)) if theirs.len() == edition.len() && theirs != edition => {}
