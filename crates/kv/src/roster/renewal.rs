@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use super::rotation::keys_at;
+
 /// A node that has missed a change of the key sees no leader. An election is shorter than this.
 const UNLED_MAX: Duration = Duration::from_secs(2);
 const PAUSE_MIN: Duration = Duration::from_millis(500);
@@ -21,6 +23,8 @@ pub struct Sight {
     pub hears_manager: bool,
     /// The step of the rotation in the node's bulletin.
     pub announced: u64,
+    /// The step whose keys it uses.
+    pub step: u64,
     /// Whether its address differs from that of its last request.
     pub has_moved: bool,
     /// How long its certificate lasts in all.
@@ -57,6 +61,9 @@ impl Renewal {
         let has_news = sight.announced != last.announced
             || sight.cluster.is_some() && sight.cluster != last.cluster;
         let wait = match was_confirmed && sight.now - self.led_at < UNLED_MAX {
+            // With two keys, a node that is left behind still hears the others, and so misses no
+            // leader. But they do not hear it, and it passes their news on to the expelled host.
+            true if keys_at(sight.step).len() > 1 => PAUSE_MAX.min(sight.life / 3),
             true => QUIET_MAX.min(sight.life / 3),
             false => self.pause,
         };

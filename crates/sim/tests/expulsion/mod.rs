@@ -201,6 +201,7 @@ impl Trial {
             now: self.town.now() - node.started,
             cluster: is_led.then_some(1),
             announced: node.announced,
+            step: node.standing.step,
             has_moved: false,
             hears_manager,
             life: secs(86_400),
@@ -338,7 +339,8 @@ fn slow(seed: u64, bug: Option<Bug>) -> Result<(), &'static str> {
 #[test]
 fn thieves_lose_the_key_and_no_honest_node_is_locked_out() {
     let seeds = std::env::var("SEEDS").map_or(60, |it| it.parse().expect("a number"));
-    for seed in 0..seeds {
+    // With seed 503, a node stays behind with both keys.
+    for seed in (0..seeds).chain([503]) {
         assert_eq!(
             stormy(seed, None).and(slow(seed, None)),
             Ok(()),

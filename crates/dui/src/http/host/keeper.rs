@@ -162,6 +162,7 @@ impl Keeper {
                     .and(consistent.header().await)
                     .map(|it| it.cluster_id),
                 announced: bulletin.step,
+                step: grant.standing.step,
                 hears_manager: leader.is_none()
                     && this.role == Role::Worker
                     && self.hears_manager().await,
