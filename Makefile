@@ -130,6 +130,7 @@ network: binary
 	@python3 -m tests.etcd.moving
 	@python3 -m tests.etcd.same_answers
 	@python3 -m tests.services.stories
+	@python3 -m tests.services.key_stories
 
 # The dashboard in Chromium.
 ui: binary

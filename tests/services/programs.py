@@ -14,7 +14,9 @@ import sys
 
 from tests.harness import lab, net, verdict
 
-CONDA = {"consul": "1.7", "coredns": "1.8", "nomad": "1.11", "prometheus": "2.34", "traefik": "3.7", "vault": "2.0"}
+CONDA = {"consul": "1.7", "coredns": "1.8", "nomad": "1.11", "opentofu": "1.11", "prometheus": "2.34", "traefik": "3.7",
+         "vault": "2.0"}
+COMMANDS = {"opentofu": "tofu"}
 DEBIAN = {"dig": "bind9-dnsutils", "haproxy": "haproxy", "nginx": "nginx"}
 LUA_MODULE = pathlib.Path("/usr/lib/nginx/modules/ngx_http_lua_module.so")
 PY_CONSUL = "py-consul==1.8.0"
@@ -39,7 +41,7 @@ def install(*names):
 
 
 def path(name):
-    return shutil.which(name) if name in DEBIAN else conda_prefix(name) / "bin" / name
+    return shutil.which(name) if name in DEBIAN else conda_prefix(name) / "bin" / COMMANDS.get(name, name)
 
 
 def conda_prefix(name):
@@ -71,11 +73,13 @@ class Cluster(lab.Cluster):
     """Three managers, and workers. The programs ask the first worker, `front`, at Consul's ports.
 
     With tokens, the programs that are started afterwards find theirs in the environment.
+    With `is_local`, the front is at 127.0.0.1, where programs look for Consul by default.
     """
 
-    def __init__(self, show, workers, has_tokens=False):
+    def __init__(self, show, workers, has_tokens=False, is_local=False):
         super().__init__(show, key=show.key_file(), data=True)
         self.flags, self.login, self.token = [], [], ""
+        self.binds = {len(MANAGERS): "127.0.0.1"} if is_local else {}
         if has_tokens:
             file, clients = show.tokens()
             self.flags, self.login = ["--token-file", file], ["--token-file", clients["write"]]
@@ -100,10 +104,17 @@ class Cluster(lab.Cluster):
             flags += ["--expect", len(MANAGERS)]
         elif slot == len(MANAGERS):
             flags += ["--consul-port", 8500, "--dns-port", 8600]
-        node = self.start(*flags, slot=slot, bind=f"127.0.1.{slot + 1}",
+        node = self.start(*flags, slot=slot, bind=self.binds.get(slot, f"127.0.1.{slot + 1}"),
                           role="manager" if slot < len(MANAGERS) else "worker")
         node.headers = {"X-Consul-Token": self.token}
         return node
+
+    def entry(self, key):
+        """The key as Consul's API shows it. Empty if it does not exist."""
+        status, text = self.front.answer("GET", f"/v1/kv/{key}")
+        if status not in (200, 404):
+            raise lab.FellShort(f"GET {key}: {status} {text[:300]!r}")
+        return json.loads(text)[0] if status == 200 else {}
 
     def register(self, node, name, backend, *flags):
         net.sh(self.show.binary, "service", "register", name, "--addr", node.client, "--port", backend.port,
