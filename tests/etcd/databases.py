@@ -1,11 +1,11 @@
 """Databases: PostgreSQL on several hosts. Patroni makes one of them the primary.
 
-    with databases.Databases(show, hosts, directory, packages, places) as town:
+    with databases.Databases(show, hosts, directory, packages, store) as town:
         primary, timeline = town.primary(), town.timeline()
         primary.kill(); town.wait_for_next(timeline); primary.start()
 
-`packages` is a directory with a newer Patroni than the one in Debian. `places` has the
-addresses of etcd or dui. The show must be able to reach the hosts. `beat.py` records
+`packages` is a directory with a newer Patroni than the one in Debian. `store` has Patroni's
+section `etcd3` or `consul`. The show must be able to reach the hosts. `beat.py` records
 when each PostgreSQL accepts writes.
 """
 
@@ -45,7 +45,7 @@ class Beat(typing.NamedTuple):
 class Database:
     """Patroni and PostgreSQL on one host."""
 
-    def __init__(self, show, host, directory, packages, places):
+    def __init__(self, show, host, directory, packages, store):
         self.show, self.host, self.packages = show, host, packages
         self.name = f"h{host.number:02}"
         self.home = directory / self.name
@@ -53,7 +53,7 @@ class Database:
         shutil.chown(self.home, USER, USER)
         self._config = self.home / "patroni.yml"
         # JSON is also valid YAML.
-        self._config.write_text(json.dumps(self._settings(places)))
+        self._config.write_text(json.dumps(self._settings(store)))
         self.start()
         file = directory / f"{self.name}.beats"
         file.touch()
@@ -99,12 +99,12 @@ class Database:
         self._beats += [Beat(*map(int, line.split()), self.name) for line in self._file.readlines()]
         return self._beats
 
-    def _settings(self, places):
+    def _settings(self, store):
         api, database = f"{self.host.ip}:{API_PORT}", f"{self.host.ip}:5432"
         passwords = {"superuser": {"username": USER, "password": "show"},
                      "replication": {"username": "replicator", "password": "show"}}
         return {
-            "scope": "show", "name": self.name, "etcd3": {"hosts": ",".join(places)},
+            "scope": "show", "name": self.name, **store,
             "restapi": {"listen": api, "connect_address": api},
             "bootstrap": {
                 "dcs": {"ttl": TTL_S, "loop_wait": LOOP_S, "retry_timeout": RETRY_S,
@@ -127,11 +127,11 @@ class Database:
 class Databases:
     """One database on each host. All of them end with the context."""
 
-    def __init__(self, show, hosts, directory, packages, places):
+    def __init__(self, show, hosts, directory, packages, store):
         self.all = []
         # When the primary of a timeline was cut off.
         self._cut_at: dict[int, int] = {}
-        self._arguments = show, hosts, directory, packages, places
+        self._arguments = show, hosts, directory, packages, store
 
     def __enter__(self):
         show, hosts, *others = self._arguments

@@ -77,7 +77,8 @@ def play_both(show, version, hosts, directory, packages):
             home = directory / f"{name}-{version.replace(' ', '-')}"
             store = kind(show, own, home)
             running.callback(store.end)
-            town = running.enter_context(databases.Databases(show, own, home, packages, store.places))
+            section = {"etcd3": {"hosts": ",".join(store.places)}}
+            town = running.enter_context(databases.Databases(show, own, home, packages, section))
             plays.append((f"{version} with {name}", town, store))
         return list(threads.map(lambda arguments: play(show, *arguments), plays))
 

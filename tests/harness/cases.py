@@ -27,8 +27,8 @@ def case(promise, namespace=True):
     return register
 
 
-def run(name, about):
-    """Runs the cases of a program, or only those that its arguments name."""
+def run(name, about, install=lambda: None):
+    """Runs the cases of a program, or only those that its arguments name. `install` still has the network."""
     parser = argparse.ArgumentParser(description=about)
     parser.add_argument("--only", nargs="+", choices=[function.__name__ for _, _, function in CASES])
     only = parser.parse_args().only
@@ -36,6 +36,7 @@ def run(name, about):
         verdict.trial("--only leaves out cases")
 
     def main(show):
+        install()
         show.binary = lab.binary()
         for promise, namespace, function in CASES:
             if only and function.__name__ not in only:
