@@ -49,7 +49,9 @@ import time
 import unittest
 
 from tests.docs.given import GIVEN
-from tests.harness.story import Story, binary, lab, net, setUpModule  # noqa: F401
+from tests.harness import story
+from tests.harness.story import Story, binary, lab, net
+from tests.services import programs
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
 SUMMARY = REPO / "docs/SUMMARY.md"
@@ -57,7 +59,7 @@ PAGES = [REPO / "README.md", *sorted(path for path in (REPO / "docs").rglob("*.m
 FENCE = re.compile(r"\s*```([^\s`]*) ?(.*)")
 # Commands that run until they are stopped.
 LASTS = re.compile(r"dui (run|init|join|up|watch|migrate|lease keep-alive|service run)\b(?!.*--print-config)"
-                   r"|dui .*--watch\b|curl .*-N\b|go run|python3 |etcd ")
+                   r"|dui .*--watch\b|curl .*-N\b|go run|python3 |etcd |consul agent ")
 # The line that such a command prints when it has started.
 STARTED = {"run": "… ready …", "migrate": "follows …", "lease keep-alive": "694d81417acd4754 10s",
            "service run": "… is registered at …", "init": '… "dui invite" prints …', "join": "… ready …"}
@@ -65,6 +67,7 @@ STARTED = {"run": "… ready …", "migrate": "follows …", "lease keep-alive":
 PLACEHOLDERS = ("dui1.WORKER…", "dui1.MANAGER…", "dui1.CLIENT…")
 # These watches print nothing until something changes. So the test makes a change.
 CHANGES = {"--event deploy --exec": "dui event deploy",
+           "--exec 'sh render.sh'": "dui put app/limit 70 --consistent",
            "/v1/watch?consistent=config/": "dui put config/limit 70 --consistent"}
 KEYS = {"^C": signal.SIGINT, "^\\": signal.SIGQUIT}
 HOSTS = {"ann": 7, "bo": 8, "cy": 9}
@@ -77,6 +80,11 @@ ETCD = lab.target().resolve() / "etcd/usr/bin"
 PATIENCE_S = 20
 # The longest time for a command. The first build of a Go program takes longest.
 COMMAND_S = 120
+
+
+def setUpModule():
+    programs.fetch_from_conda("consul")
+    story.setUpModule()
 
 
 # --- the content of a page ---
@@ -245,9 +253,10 @@ class Pages(Story):
         (town / ".curlrc").write_text("fail-with-body\nno-progress-meter\n")
         (town / "bin").mkdir()
         (town / "bin/dui").symlink_to(pathlib.Path(binary()).resolve())
-        common = {name: value for name, value in os.environ.items() if not name.startswith(("DUI_", "GO"))}
+        (town / "bin/consul").symlink_to(programs.path("consul"))
+        common = {name: value for name, value in os.environ.items() if not name.startswith(("DUI_", "GO", "CONSUL_"))}
         common |= {"PATH": f"{town}/bin:{os.environ['PATH']}:{ETCD}", "TOWN": str(town), "GOSUMDB": "off",
-                   "CURL_HOME": str(town), "XDG_STATE_HOME": "/var/lib",
+                   "CURL_HOME": str(town), "XDG_STATE_HOME": "/var/lib", "CHECKPOINT_DISABLE": "1",
                    "GOPROXY": "off", "CHECKOUT": str(REPO), "GOMODCACHE": str(town / "modules")}
         self.terminals, self.clipboard = {}, {}
         self.addCleanup(self.end)

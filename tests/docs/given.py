@@ -35,6 +35,17 @@ ETCD = [
 
 ETCD_ALONE = [ETCD[0], ETCD[2]]
 
+AGENT = "consul agent -data-dir consul-data -hcl disable_update_check=true"
+
+# A server of Consul with a key on ann, and an agent with a service on di.
+CONSUL = [
+    ("ann", f"{AGENT} -bind 10.0.0.7 -server -bootstrap"),
+    ("di", """mkdir consul.d && echo '{"service": {"name": "web", "port": 8080}}' >consul.d/web.json"""),
+    ("ann", "consul kv put -flags 42 app/limit 80"),
+    ("di", f"{AGENT} -bind 10.0.0.10 -join 10.0.0.7 -config-dir consul.d"),
+    ("ann", "consul catalog services | grep web"),
+]
+
 # A cluster of three voters, of which only ann is left.
 LOST_MANAGERS = [
     *KEY,
@@ -66,4 +77,4 @@ AUTHORITY = [
 ]
 
 GIVEN = {"key": KEY, "clusters": CLUSTERS, "etcd": ETCD, "etcd-alone": ETCD_ALONE, "lost-managers": LOST_MANAGERS,
-         "authority": AUTHORITY}
+         "authority": AUTHORITY, "consul": CONSUL}
