@@ -24,6 +24,7 @@ WORDS = (
     (r"\b\d{4}-\d\d-\d\dT[\d:.]+Z", "TIME"),
     (r"(?:\b\d{4}-\d\d-\d\d )?\b\d\d:\d\d:\d\d\b", "TIME"),
     (r"(?<=:)\d{5}\b", "PORT"),
+    (r'(?<="index":)\d{9,}', "ID"),
     (r"\b[0-9a-f]{16}\b", "ID"),
     # The id of a lease in a key, and of a cluster in an event id. Both have no zeros at the start.
     (r"(?<=[/~])[0-9a-f]{6,16}\b", "ID"),

@@ -16,7 +16,7 @@ from tests.simulation import simulator
 SEEDS = 10_000
 MISTAKE_SEEDS = 200
 MISTAKE_S_MAX = 300
-MISTAKES = ("skipped-read-index", "early-acknowledgement", "lease-restart", "trusted-tail",
+MISTAKES = ("skipped-read-index", "early-acknowledgement", "lease-restart", "lost-sessions", "trusted-tail",
             "forgetful-vote", "ignored-hash", "unchecked-snapshot", "hasty-readiness", "assumed-version",
             "ignored-disks", "refused-deletion", "acknowledged-window", "unapplied-read", "minority-read")
 SUMMARY = re.compile(r"(\d+) seeds, (\d+) operations, ([\d.]+) virtual hours, ([\d.]+) s")

@@ -24,6 +24,7 @@ use crate::queries::Taken;
 use crate::requests::Requests;
 use crate::server::tls::Tls;
 use crate::trust::state::{Enrolment, Sources, Trust};
+use crate::wakers::Wakers;
 
 /// The default limit for open event streams. To change the limit, use [`App::with_watchers`]. Each
 /// stream needs a connection and a few kilobytes. A dashboard needs one stream.
@@ -102,6 +103,7 @@ struct Shared {
     etcd: OnceLock<Etcd>,
     services: OnceLock<Services>,
     indexes: Indexes,
+    wakers: Wakers,
     /// Limits the number of open requests to etcd's JSON gateway. `None` if there is no limit.
     gateway: Option<Arc<Semaphore>>,
 }
@@ -137,6 +139,7 @@ impl App {
             etcd: OnceLock::new(),
             services: OnceLock::new(),
             indexes: Indexes::default(),
+            wakers: Wakers::default(),
             gateway: settings.max_concurrent_streams.map(|most| {
                 let most = most.get() as usize;
                 Arc::new(Semaphore::new(most.min(Semaphore::MAX_PERMITS)))
@@ -190,6 +193,10 @@ impl App {
     /// effect.
     pub fn use_services(&self, services: Services) {
         let _ = self.0.services.set(services);
+    }
+
+    pub(crate) fn wakers(&self) -> &Wakers {
+        &self.0.wakers
     }
 
     pub(crate) fn indexes(&self) -> &Indexes {

@@ -48,6 +48,7 @@ mod shared;
 #[doc(hidden)]
 pub mod trust;
 mod ui;
+mod wakers;
 mod watch;
 
 pub use access::auth::{BadLine, BadPrefixes, BadToken, Role, Token, Tokens, UnknownRole};

@@ -20,7 +20,7 @@ use crate::access::auth::Role;
 use crate::access::guard::{JOIN, Routes};
 use crate::app::App;
 use crate::consistent::{elections, lease, locks, txn};
-use crate::consul::{agent, catalog, checks};
+use crate::consul::{agent, catalog, checks, store};
 use crate::control::recover::BACKUP_BYTES_MAX;
 use crate::control::{
     cluster, doctor, endpoints, events, health, keys, leader, managers, members, recover, rights,
@@ -60,6 +60,7 @@ macro_rules! routes {
     (
         client { $($method:ident $path:literal $role:ident $(($command:literal))? $($handler:ident)::+ $([$body_bytes_max:expr])? $(, $direct:ident)?;)+ }
         consul { $($its_method:ident $its_path:literal $its_role:ident $($its_handler:ident)::+ $([$its_bytes_max:expr])?;)+ }
+        store { $($kv_method:ident $kv_path:literal $kv_role:ident $($kv_handler:ident)::+ $([$kv_bytes_max:expr])?;)+ }
         health { $($probe:ident $probe_path:literal $($answer:ident)::+;)+ }
     ) => {
         fn client_routes() -> Router<App> {
@@ -72,6 +73,11 @@ macro_rules! routes {
                 let route = Route::new(Role::$its_role, |request, app| Handler::call($($its_handler)::+, request, app)).refusing(consul::refuse);
                 let methods = $its_method(route$(.with_body($its_bytes_max))?);
                 let router = add(router, $its_path, methods.fallback(consul::unknown));
+            )+
+            $(
+                let route = Route::new(Role::$kv_role, |request, app| Handler::call(store::$($kv_handler)::+, request, app));
+                let route = route.refusing(store::refuse).direct()$(.with_body($kv_bytes_max))?;
+                let router = add(router, $kv_path, $kv_method(route));
             )+
             router
         }
@@ -222,6 +228,18 @@ routes! {
         get "/v1/health/node/{*member}" Read catalog::node_health;
         get "/v1/health/checks/{*name}" Read catalog::checks;
         get "/v1/health/state/{*state}" Read catalog::state;
+    }
+    store {
+        get "/v1/kv/{*key}" Read keys::get;
+        put "/v1/kv/{*key}" Write keys::put [Limits::request_bytes];
+        delete "/v1/kv/{*key}" Write keys::delete;
+        put "/v1/txn" Read txn::txn [store::txn::bytes_max];
+        put "/v1/session/create" Write sessions::create;
+        put "/v1/session/destroy/{*id}" Write sessions::destroy;
+        put "/v1/session/renew/{*id}" Write sessions::renew;
+        get "/v1/session/info/{*id}" Read sessions::info;
+        get "/v1/session/node/{*name}" Read sessions::of_node;
+        get "/v1/session/list" Read sessions::list;
     }
     health {
         get "/healthz" health::live;

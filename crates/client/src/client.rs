@@ -24,7 +24,7 @@ use serde::de::DeserializeOwned;
 
 use crate::clock;
 use crate::connect::{Http, Names, Payload, Reach, Stream};
-use crate::error::Error;
+use crate::error::{Error, of_consul};
 use crate::path::{percent_encode, query};
 use crate::request_id::RequestIds;
 use crate::retry::Nodes;
@@ -488,7 +488,10 @@ impl Client {
         }
         let status = response.status();
         let body = body(response, address).await?;
-        Err(refused(address, status, &body))
+        Err(match &*call.path {
+            "/v1/txn" => of_consul(address, status.as_u16(), &body),
+            _ => refused(address, status, &body),
+        })
     }
 }
 

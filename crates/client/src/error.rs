@@ -124,3 +124,20 @@ impl Error {
         self.code() == Some(code.as_str())
     }
 }
+
+/// Consul's routes refuse in plain text. The result has the nearest code of gRPC.
+pub(crate) fn of_consul(address: &str, status: u16, body: &[u8]) -> Error {
+    let code = match status {
+        413 => 3,
+        403 => 7,
+        404 | 501 => 12,
+        429 | 500 => UNAVAILABLE,
+        _ => 2,
+    };
+    let why = String::from_utf8_lossy(body).chars().take(512).collect();
+    Error::Etcd {
+        address: address.into(),
+        code,
+        why,
+    }
+}

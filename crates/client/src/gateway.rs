@@ -55,6 +55,14 @@ impl Client {
         self.json(call, self.consistent_timeout()).await
     }
 
+    /// Runs a transaction of Consul's API that may be repeated. A refusal is [`Error::Etcd`].
+    #[doc(hidden)]
+    pub async fn consul_txn(&self, operations: &impl Serialize) -> Result<(), Error> {
+        let call = Call::new(Method::PUT, "/v1/txn")
+            .body(serde_json::to_vec(operations).unwrap_or_default());
+        self.bytes(call, self.consistent_timeout()).await.map(drop)
+    }
+
     /// Opens a stream of the JSON gateway, such as `watch`, with one request.
     ///
     /// # Errors

@@ -162,11 +162,14 @@ mod tests {
 
     #[test]
     fn every_method_that_an_older_leader_gets_has_a_path() {
-        use Method::{Accounts, Administer, Command, Login, Rights, Roster};
+        use Method::{Accounts, Administer, Command, ConsulRead, ConsulTxn, Login, Rights, Roster};
         let all = (1..).map_while(|number| Method::try_from(number).ok());
-        for method in
-            all.filter(|it| ![Rights, Login, Accounts, Administer, Command, Roster].contains(it))
-        {
+        for method in all.filter(|it| {
+            ![
+                Rights, Login, Accounts, Administer, Command, Roster, ConsulRead, ConsulTxn,
+            ]
+            .contains(it)
+        }) {
             assert!(
                 crate::methods::by_path(path(method)).method().is_ok(),
                 "{method:?}"

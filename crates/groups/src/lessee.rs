@@ -21,7 +21,7 @@ const RENEWALS: u64 = 3;
 const LOOK_MS: u64 = 500;
 /// A lease is allowed to expire early by at most this time. An old leader might not know yet that
 /// it was replaced. If its clock is ahead, it reports the lease as expired too early.
-const EARLY_MAX: Duration = Duration::from_millis(500);
+pub(crate) const EARLY_MAX: Duration = Duration::from_millis(500);
 
 /// Takes one lease after another, until the trial is over. The lease ids start at
 /// `first_id`. No other client uses these ids.
@@ -64,7 +64,7 @@ async fn rent(world: &World, id: i64) -> Option<Instant> {
 /// Sends a change repeatedly, until a leader has written it. Returns the time of the successful
 /// request, and the result. Returns `None` if the store refuses the change, if the outcome is
 /// unknown, or if the trial ends.
-async fn write(world: &World, change: Change) -> Option<(Instant, Body)> {
+pub(crate) async fn write(world: &World, change: Change) -> Option<(Instant, Body)> {
     while !world.is_over() {
         if let Some(leader) = world.leader() {
             let asked = Instant::now();

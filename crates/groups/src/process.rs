@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use dui_core::NodeId;
 use dui_disk::memory::Memory;
-use dui_kv::{Change, LeaseIds, Response, Store};
+use dui_kv::{Change, LeaseIds, LeaseRevokeRequest, Response, Store};
 use dui_managers::ids::{ClusterId, ManagerKind};
 use dui_managers::rpc;
 use dui_managers::state::Command;
@@ -46,6 +46,13 @@ pub(crate) enum Failure {
     Refused,
     /// It is unknown whether the change was made, or whether it will be made later.
     Unknown,
+}
+
+/// A deliberate mistake of each new leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LeaderBug {
+    RenewsLeases,
+    EndsSessions,
 }
 
 /// A running manager.
@@ -221,9 +228,8 @@ impl Process {
         self.life.end();
     }
 
-    /// Expires leases while this manager leads. Returns when the group stops. If `renews_leases` is
-    /// true, a bug is injected: each new leader renews all leases.
-    pub(crate) async fn lead(self: Arc<Self>, renews_leases: bool) {
+    /// Expires leases while this manager leads. Returns when the group stops.
+    pub(crate) async fn lead(self: Arc<Self>, bug: Option<LeaderBug>) {
         let mut watch = self.group.watch_status();
         let mut led = None;
         loop {
@@ -236,8 +242,10 @@ impl Process {
                     self.time.lead();
                     self.admission.iter().for_each(Admission::begin);
                     led = term;
-                    if renews_leases {
-                        self.renew_leases().await;
+                    match bug {
+                        Some(LeaderBug::RenewsLeases) => self.renew_leases().await,
+                        Some(LeaderBug::EndsSessions) => self.end_sessions().await,
+                        None => {}
                     }
                 }
             }
@@ -256,6 +264,12 @@ impl Process {
             if let Ok(false) = timeout(LOOK_EVERY, watch.changed()).await {
                 return;
             }
+        }
+    }
+
+    async fn end_sessions(&self) {
+        for id in Vec::from_iter(self.copy().sessions().map(|it| it.lease)) {
+            let _ = self.write(Change::Revoke(LeaseRevokeRequest { id })).await;
         }
     }
 

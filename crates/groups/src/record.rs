@@ -37,6 +37,8 @@ pub(crate) struct Record {
     /// The highest revision that any client has seen.
     revision: i64,
     histories: BTreeMap<&'static str, Vec<Operation>>,
+    /// The session that works under the lock, and until when.
+    holder: Option<(i64, Instant)>,
     broken: Vec<Broken>,
     story: Vec<String>,
 }
@@ -48,6 +50,7 @@ impl Record {
             events: 0,
             revision: 0,
             histories: BTreeMap::new(),
+            holder: None,
             broken: Vec::new(),
             story: Vec::new(),
         }
@@ -104,6 +107,25 @@ impl Record {
     pub(crate) fn complain(&mut self, rule: &'static str, what: String) {
         self.tell(&format!("BROKEN {rule}: {what}"));
         self.broken.push(Broken { rule, what });
+    }
+
+    pub(crate) fn hold(&mut self, session: i64, until: Instant) {
+        let now = Instant::now();
+        self.tell(&format!("session {session} has the lock"));
+        if until > now
+            && let Some((other, end)) = self.holder.replace((session, until))
+            && other != session
+            && end > now
+        {
+            self.complain(
+                "holders",
+                format!("{session} and {other} both hold the lock"),
+            );
+        }
+    }
+
+    pub(crate) fn release(&mut self, session: i64) {
+        self.holder.take_if(|it| it.0 == session);
     }
 
     pub(crate) fn call(&mut self) -> Call {

@@ -127,7 +127,7 @@ async fn run(world: &Arc<World>, id: NodeId, disk: &Memory) -> End {
     };
     world.tell(&format!("{} runs", id.0));
     world.add(process.clone());
-    spawn(process.clone().lead(world.renews_leases));
+    spawn(process.clone().lead(world.leader_bug));
     let stopped = life.within(process.stopped()).await;
     let fault = process.group.fault();
     if let Some(why) = stopped.filter(|_| fault.is_none()) {

@@ -106,6 +106,11 @@ fn a_lease_that_starts_anew_at_each_leader_is_found() {
 }
 
 #[test]
+fn a_leader_that_ends_sessions_is_found() {
+    is_found("lost-sessions", &["holders"]);
+}
+
+#[test]
 fn a_lost_tail_that_passes_for_a_crash_is_found() {
     is_found("trusted-tail", &["registers", "revisions"]);
 }

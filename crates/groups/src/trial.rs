@@ -19,13 +19,13 @@ use tokio::time::{Instant, timeout};
 
 use crate::client::{self, KEYS, Wish};
 use crate::faults::{self, CHANGE_MAX};
-use crate::process::{KIND, Process};
+use crate::process::{KIND, LeaderBug, Process};
 use crate::record::Broken;
 use crate::supervisor::supervise;
 use crate::theme::Theme;
 use crate::waiting::{broken, until};
 use crate::world::{FOUNDERS, MANAGERS, World};
-use crate::{lessee, migrator, rolling, small_disk, upgrade};
+use crate::{holder, lessee, migrator, rolling, small_disk, upgrade};
 
 const CLIENTS: usize = 4;
 const LESSEES: i64 = 2;
@@ -38,15 +38,15 @@ pub(crate) enum Mistake {
     Group(&'static str, Bug),
     /// A mistake of that crate in the care for a copy.
     Copy(&'static str, CopyBug),
-    /// Each new leader renews all leases.
-    LeaseRestart,
+    Leader(&'static str, LeaderBug),
 }
 
 impl Mistake {
-    pub(crate) const ALL: [Self; 14] = [
+    pub(crate) const ALL: [Self; 15] = [
         Self::Group("skipped-read-index", Bug::SkippedReadIndex),
         Self::Group("early-acknowledgement", Bug::EarlyAcknowledgement),
-        Self::LeaseRestart,
+        Self::Leader("lease-restart", LeaderBug::RenewsLeases),
+        Self::Leader("lost-sessions", LeaderBug::EndsSessions),
         Self::Copy("unapplied-read", CopyBug::UnappliedRead),
         Self::Copy("minority-read", CopyBug::MinorityRead),
         Self::Copy("acknowledged-window", CopyBug::AcknowledgedWindow),
@@ -62,8 +62,7 @@ impl Mistake {
 
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Self::Group(name, _) | Self::Copy(name, _) => name,
-            Self::LeaseRestart => "lease-restart",
+            Self::Group(name, _) | Self::Copy(name, _) | Self::Leader(name, _) => name,
         }
     }
 }
@@ -93,12 +92,15 @@ pub(crate) fn simulate<T>(
         Some(Mistake::Copy(_, bug)) => Some(bug),
         _ => None,
     });
-    let renews_leases = mistake == Some(Mistake::LeaseRestart);
+    let leader_bug = match mistake {
+        Some(Mistake::Leader(_, bug)) => Some(bug),
+        _ => None,
+    };
     let mut runtime = Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build();
     let runtime = runtime.expect("a runtime without sockets needs nothing");
     runtime.block_on(seeded(seed, async {
-        work(Arc::new(World::new(seed, renews_leases))).await
+        work(Arc::new(World::new(seed, leader_bug))).await
     }))
 }
 
@@ -195,6 +197,12 @@ fn start_clients(world: &Arc<World>) -> Vec<JoinHandle<()>> {
     for number in 0..LESSEES {
         let first_id = 1 + number * LEASES_EACH;
         clients.push(spawn(lessee::work(world.clone(), first_id)));
+        if world.has_holders {
+            clients.push(spawn(holder::work(
+                world.clone(),
+                first_id + LESSEES * LEASES_EACH,
+            )));
+        }
     }
     clients
 }

@@ -12,7 +12,7 @@ use dui_sim::Dice;
 use tokio::time::sleep;
 
 use crate::link::Link;
-use crate::process::Process;
+use crate::process::{LeaderBug, Process};
 use crate::record::Record;
 use crate::theme::Theme;
 
@@ -60,8 +60,9 @@ pub(crate) struct Trouble {
 
 /// Everything that the managers and clients of a trial share.
 pub(crate) struct World {
-    /// Whether each new leader renews all leases. This is a deliberate mistake.
-    pub(crate) renews_leases: bool,
+    pub(crate) leader_bug: Option<LeaderBug>,
+    /// A third of the trials of each theme have clients with sessions.
+    pub(crate) has_holders: bool,
     pub(crate) theme: Theme,
     damaged: Mutex<Option<NodeId>>,
     binaries: Mutex<BTreeMap<NodeId, ClusterVersion>>,
@@ -77,9 +78,10 @@ pub(crate) struct World {
 }
 
 impl World {
-    pub(crate) fn new(seed: u64, renews_leases: bool) -> Self {
+    pub(crate) fn new(seed: u64, leader_bug: Option<LeaderBug>) -> Self {
         Self {
-            renews_leases,
+            leader_bug,
+            has_holders: seed % 3 == 1,
             theme: Theme::of(seed),
             damaged: Mutex::default(),
             binaries: Mutex::default(),

@@ -90,7 +90,7 @@ impl Adoption {
 
     /// The inverse of [`Self::into_change`]. `None` for every other put.
     pub(crate) fn of(put: &PutRequest) -> Option<Self> {
-        let is_adoption = put.key.is_empty();
+        let is_adoption = put.key.is_empty() && !put.prev_kv;
         is_adoption.then(|| Self::decode(&put.value[..]).ok())?
     }
 
@@ -159,6 +159,6 @@ impl From<KeyValue<'_>> for Entry {
 impl Change {
     /// Whether this change comes from [`Adoption::into_change`].
     pub fn is_adoption(&self) -> bool {
-        matches!(self, Change::Put(put) if put.key.is_empty())
+        matches!(self, Change::Put(put) if put.key.is_empty() && !put.prev_kv)
     }
 }

@@ -15,7 +15,7 @@ use crate::sequence::Sequence;
 /// election. Etcd has the same limit.
 const TTL_MIN_S: i64 = 2;
 /// The longest time to live of a lease, in seconds. Etcd has the same limit.
-const TTL_MAX_S: i64 = 9_000_000_000;
+pub(crate) const TTL_MAX_S: i64 = 9_000_000_000;
 
 /// A lease. Snapshots store it in this form.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]

@@ -13,6 +13,8 @@ mod answers;
 mod auth;
 mod check;
 mod clock;
+#[doc(hidden)]
+pub mod consul;
 mod error;
 #[doc(hidden)]
 pub mod etcd_file;

@@ -27,12 +27,16 @@ impl ClusterVersion {
     /// The store has tokens, invitations and hosts.
     #[doc(hidden)]
     pub const ROSTER: Self = Self(6);
+    /// The store has Consul's flags, sessions and locks.
+    #[doc(hidden)]
+    pub const SESSIONS: Self = Self(7);
     /// The newest version that this build knows.
-    pub const NEWEST: Self = Self::ROSTER;
+    pub const NEWEST: Self = Self::SESSIONS;
 
     /// The version that a state must name to hold this store.
     pub(crate) fn of_store(kv: &dui_kv::Store) -> Option<Self> {
         let parts = [
+            (Self::SESSIONS, kv.has_consul()),
             (Self::ROSTER, kv.roster().is_used()),
             (Self::USERS, kv.auth().is_used()),
         ];
@@ -58,6 +62,9 @@ impl Command {
             | Command::Demote { .. } => (ClusterVersion::FIRST, "elections and views"),
             Command::Kv(command) if command.change.iter().any(|it| it.is_adoption()) => {
                 (ClusterVersion::ADOPTION, "migration with revisions")
+            }
+            Command::Kv(command) if command.change.iter().any(|it| it.is_consul()) => {
+                (ClusterVersion::SESSIONS, "Consul's keys and sessions")
             }
             Command::Kv(command) if command.change.iter().any(|it| it.is_roster()) => (
                 ClusterVersion::ROSTER,

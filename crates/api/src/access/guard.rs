@@ -39,6 +39,7 @@ use crate::access::shown::{Shown, bearer};
 use crate::access::users::{Credential, Remembered};
 use crate::app::App;
 use crate::consistent::unread;
+use crate::consul::store;
 use crate::etcd::{self, Call, Counted};
 use crate::exchange::in_flight::InFlight;
 use crate::exchange::refusal::Refusal;
@@ -184,6 +185,7 @@ impl Checked {
                 };
                 in_flight.answered(response, reads)
             }
+            Err(refusal) if store::has(request.uri().path()) => store::refuse(refusal),
             Err(refusal) => refusal.into_response(),
         };
         app.requests()

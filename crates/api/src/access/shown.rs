@@ -14,7 +14,15 @@ use crate::server::connection::Connection;
 use crate::server::tls::name::Names;
 
 const CONSUL_TOKEN: &str = "x-consul-token";
-const CONSUL_AREAS: [&str; 4] = ["/v1/agent/", "/v1/catalog/", "/v1/health/", "/v1/status/"];
+const CONSUL_AREAS: [&str; 7] = [
+    "/v1/kv/",
+    "/v1/txn",
+    "/v1/session/",
+    "/v1/agent/",
+    "/v1/catalog/",
+    "/v1/health/",
+    "/v1/status/",
+];
 
 #[derive(Clone, Copy)]
 pub(super) struct Shown<'a> {

@@ -1,4 +1,4 @@
-//! Consul: the routes of Consul's catalog, health and agent API, so that its clients work unchanged.
+//! Consul: its routes for services, keys and sessions, so that its clients work unchanged.
 //!
 //! They follow Consul's habits, not ours: errors are plain text, and unknown parameters are ignored.
 
@@ -9,11 +9,12 @@ pub(crate) mod files;
 mod json;
 mod parameters;
 mod registration;
+pub(crate) mod store;
 
 use axum::extract::{FromRequestParts, Path};
 use axum::http::request::Parts;
 use axum::http::{StatusCode, Uri};
-use axum::response::{IntoResponse, Response};
+use axum::response::{IntoResponse, Redirect, Response};
 
 use crate::app::App;
 use crate::exchange::body::Body;
@@ -64,14 +65,10 @@ pub(crate) fn refuse(refusal: Refusal) -> Response {
 }
 
 /// The parts of Consul's API that dui does not have, and what to use instead.
-const ELSEWHERE: [(&[&str], &str); 4] = [
+const ELSEWHERE: [(&[&str], &str); 3] = [
     (
-        &["kv", "txn"],
-        "dui does not serve Consul's keys: use /v1/consistent or etcd's API. \"dui import\" reads the output of \"consul kv export\"",
-    ),
-    (
-        &["session"],
-        "dui does not serve Consul's sessions: use /v1/leases, /v1/locks and /v1/elections, or etcd's API",
+        &["query"],
+        "dui has no prepared queries: use /v1/health/service/NAME, or DNS",
     ),
     (
         &["connect", "config", "discovery-chain"],
@@ -79,13 +76,16 @@ const ELSEWHERE: [(&[&str], &str); 4] = [
     ),
     (
         &["acl"],
-        "dui does not serve Consul's ACLs: use \"dui token generate --service NAME\"",
+        "dui does not serve Consul's ACLs: use \"dui token create\" with --prefix and --service",
     ),
 ];
 
 /// Whether this path is one of Consul's. Our own routes come first.
 pub(crate) fn has(path: &str) -> bool {
-    matches!(area(path), "agent" | "catalog" | "health" | "status") || instead_of(path).is_some()
+    matches!(
+        area(path),
+        "agent" | "catalog" | "health" | "status" | "kv" | "txn" | "session"
+    ) || instead_of(path).is_some()
 }
 
 fn area(path: &str) -> &str {
@@ -104,6 +104,11 @@ pub(crate) async fn unknown(uri: Uri) -> Response {
     match instead_of(uri.path()) {
         // 404 would tell a client that its key does not exist.
         Some(instead) => (StatusCode::NOT_IMPLEMENTED, instead).into_response(),
+        // Consul does the same.
+        None if uri.path() == "/v1/kv" => {
+            Redirect::permanent(&format!("/v1/kv/?{}", uri.query().unwrap_or_default()))
+                .into_response()
+        }
         None => (StatusCode::NOT_FOUND, none).into_response(),
     }
 }

@@ -92,22 +92,29 @@ impl Parameters {
         }
     }
 
-    /// The index and the time of a blocking query.
+    /// The index and the time of a blocking query for the catalog.
     pub(super) fn after(&self) -> Result<Option<(u64, Duration)>, Failure> {
+        Ok(Some(self.blocking()?).filter(|it| is_index(it.0)))
+    }
+
+    /// The index, or 0, and the time of a blocking query.
+    pub(super) fn blocking(&self) -> Result<(u64, Duration), Failure> {
         let wait = self.given("wait").map_or(Some(WAIT), parse_duration);
         let wait =
             wait.ok_or_else(|| Failure::bad("Invalid wait time: use a duration such as 30s"))?;
         let wait = if wait.is_zero() { WAIT } else { wait };
-        // Lua writes a large number with an exponent. Any of ours is exact as a float.
-        let index = self
-            .given("index")
-            .unwrap_or("0")
-            .parse::<f64>()
-            .ok()
-            .filter(|it| *it >= 0.0);
+        let text = self.given("index").unwrap_or("0");
+        // Lua writes a large number with an exponent.
+        let rounded = || {
+            text.parse::<f64>()
+                .ok()
+                .filter(|it| (0.0..u64::MAX as f64).contains(it))
+                .map(|it| it as u64)
+        };
+        let index = text.parse().ok().or_else(rounded);
         let index =
             index.ok_or_else(|| Failure::bad("Invalid index: use that of X-Consul-Index"))?;
-        Ok(Some((index as u64, wait)).filter(|it| is_index(it.0)))
+        Ok((index, wait))
     }
 }
 

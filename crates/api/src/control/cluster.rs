@@ -9,6 +9,7 @@ use dui_node::core::NodeId;
 
 use crate::access::openness;
 use crate::app::App;
+use crate::consul::store::reaper::reap;
 use crate::control::status;
 use crate::exchange::answer::Json;
 use crate::exchange::openapi::Always;
@@ -60,9 +61,12 @@ pub(crate) async fn cluster(State(app): State<App>) -> Result<Json<ClusterStatus
 
 /// Answers status queries with the status of this node, until this node stops.
 /// `GET /v1/cluster` sends these queries, so you must run this task on each node.
-/// It also keeps the tokens of the cluster in use.
+/// It also keeps the tokens of the cluster in use, and checks Consul's sessions.
 pub async fn tell_status(app: App) {
-    tokio::join!(answer(&app), openness::serve(&app), follow(&app));
+    tokio::select! {
+        _ = async { tokio::join!(answer(&app), openness::serve(&app), follow(&app)) } => {}
+        () = reap(&app) => {}
+    }
 }
 
 async fn answer(app: &App) {

@@ -139,7 +139,7 @@ impl Reader {
     }
 
     /// `None` if the wait is over for another reason than a change.
-    async fn wait<T>(
+    pub(crate) async fn wait<T>(
         &self,
         changed: impl Future<Output = T>,
         end: Instant,
@@ -148,6 +148,7 @@ impl Reader {
         let _slot = self.app.open_stream(consumer).map_err(too_many_watchers)?;
         let mut connection = self.connection.clone();
         let stage = connection.as_ref().map(|it| it.stage.clone());
+        stage.iter().for_each(|it| it.endless());
         let waiting = async {
             tokio::select! {
                 changed = changed => Some(changed),

@@ -140,7 +140,7 @@ settings! {
          expect port 2379. Both ports serve etcd's API.";
     "consul-port" consul_port: Option<PortNumber> = "", "PORT" => consul_port,
         "An additional TCP port that works like the client port. It is for Consul's clients, which \
-         expect port 8500. Both ports serve Consul's routes for services.";
+         expect port 8500. Both ports serve Consul's routes.";
     "advertise-client-url" advertise_client_url: Option<ClientUrl> = "", "URL" => advertise_client_url,
         "The URL under which etcd's member list shows this node, such as https://db1.example:2379. \
          Set it if the certificate has a host name and no IP address. The default has the node's \

@@ -80,8 +80,7 @@ fn a_blocking_query_takes_its_index_to_any_node_and_ends_with_a_change() {
         ("GET /v1/catalog/services?index=x", 400, "Invalid index"),
         ("GET /v1/catalog/services?filter=a", 400, "'filter'"),
         ("GET /v1/catalog/services?dc=dc2", 500, "only dc1"),
-        ("GET /v1/kv/a/b", 501, "/v1/consistent"),
-        ("PUT /v1/session/create", 501, "/v1/leases"),
+        ("GET /v1/acl/tokens", 501, "dui"),
         ("PUT /v1/agent/check/pass/none", 500, "nothing with this id"),
         (
             "PUT /v1/agent/maintenance?enable=True&reason=new+disk",

@@ -108,10 +108,18 @@ fn the_exports_of_etcd_and_consul_are_imported_however_they_are_saved() {
         wide(format!("\u{feff}{etcd:#}")),
         format!("\u{feff}{consul:#}").into(),
     ];
-    for file in files {
+    for (file, is_consuls) in files.into_iter().zip([false, false, true]) {
         for kind in [&[][..], &["--consistent"]] {
             let imported = piped(&ann, &[&["import", "-"], kind].concat(), &file);
-            assert_eq!(stderr(&imported), "");
+            let warning = "dui: warning: Consul's clients see only consistent entries: import with --consistent for them\n";
+            assert_eq!(
+                stderr(&imported),
+                if is_consuls && kind.is_empty() {
+                    warning
+                } else {
+                    ""
+                }
+            );
             assert_eq!(
                 done(&ann, &[&["export"], kind].concat()),
                 "{\"key\":\"a\",\"value\":\"80\"}\n{\"key\":\"b\",\"value\":\"\"}\n"

@@ -39,6 +39,7 @@ mod querying;
 mod recovering;
 mod rotation;
 mod services;
+mod sessions;
 mod shared;
 mod sim;
 mod supervised;

@@ -57,6 +57,9 @@ impl Store {
                 return Err(Error::LeaseNotFound);
             }
             next.versions.adopt(*above, entries);
+            entries
+                .iter()
+                .for_each(|it| next.consul.remove_note(&it.key));
         }
         let response = txn::run(&mut next.versions, &next.leases, txn)?;
         *self = next;

@@ -1,6 +1,7 @@
 //! Cost: estimates the work of a command before it is applied.
 
 use super::Store;
+use crate::consul::Request;
 use crate::keys::Keys;
 use crate::request::{Change, Command, DeleteRangeRequest, LeaseIds, Operation, PutRequest};
 use crate::txn;
@@ -19,8 +20,11 @@ impl Store {
     }
 
     fn cost_at(&self, change: &Change, now_ms: u64) -> usize {
-        let of_lease = |id: &i64| 1 + self.versions.count_leased(*id);
+        let of_lease = |id: &i64| 1 + self.versions.count_leased(*id) + self.cost_of_session(*id);
         1 + match change {
+            Change::Put(put) if let Some(request) = Request::of(change) => {
+                self.consul_visits(&request) + put.value.len() / BYTES_PER_KEY
+            }
             Change::Put(put) if change.is_adoption() => {
                 put.value.len() / ADOPTED_BYTES + self.versions.history_len()
             }
@@ -53,6 +57,19 @@ impl Store {
             | Change::Full(_)
             | Change::Alarm(_) => 0,
         }
+    }
+
+    /// Its end copies the values that it holds. Above a few thousand, their number says enough.
+    pub(super) fn cost_of_session(&self, lease: i64) -> usize {
+        let held = self
+            .consul
+            .held(lease, &[])
+            .take(4_096)
+            .filter_map(|it| self.versions.get(&it.key));
+        self.consul.count_held(lease)
+            + held
+                .map(|it| it.message().len() / BYTES_PER_KEY)
+                .sum::<usize>()
     }
 
     fn cost_of_put(&self, put: &PutRequest) -> usize {

@@ -93,7 +93,7 @@ impl Store {
         let mut keys = 0;
         let mut ids = Vec::new();
         for (_, id) in ended.take_while(|(ends_ms, _)| *ends_ms <= now_ms) {
-            keys += 1 + self.lease_keys(id).take(KEYS_MAX).count();
+            keys += 1 + self.lease_keys(id).take(KEYS_MAX).count() + self.cost_of_session(id);
             if keys > KEYS_MAX && !ids.is_empty() {
                 break;
             }

@@ -8,6 +8,7 @@
 
 mod adopt;
 mod alarms;
+mod consul;
 mod cost;
 mod due;
 mod permit;
@@ -19,6 +20,7 @@ use std::sync::Arc;
 use crate::adoption::Adoption;
 use crate::answers::Answers;
 use crate::auth::Auth;
+use crate::consul::{Request, Tables};
 use crate::error::Error;
 use crate::keys::Keys;
 use crate::leases::Leases;
@@ -71,6 +73,7 @@ pub struct Store {
     marks: Sequence<(u64, i64)>,
     auth: Arc<Auth>,
     roster: Arc<Roster>,
+    consul: Tables,
 }
 
 /// A lease, and how much time it has left.
@@ -286,11 +289,12 @@ impl Store {
     /// manager gets the same error.
     pub fn apply(&mut self, command: &Command) -> Result<Response, Error> {
         self.now_ms = self.now_ms.max(command.now_ms);
+        self.consul.end_delays(self.now_ms);
         let result = match &command.change {
             Some(change) => self.change(change),
             None => Ok(self.respond(Body::Done)),
         };
-        self.versions.commit();
+        self.commit();
         self.mark();
         let quota = self.quota_bytes();
         let has_space = self.used() < quota - quota / FREE;
@@ -310,6 +314,9 @@ impl Store {
         self.leases = self.leases.renewed(self.now_ms);
         let next = self.revision().saturating_add(1);
         self.versions.raise(revision.max(next));
+        if self.consul.is_used() {
+            self.next_sessions_index();
+        }
         self
     }
 
@@ -322,6 +329,7 @@ impl Store {
 
     fn change(&mut self, change: &Change) -> Result<Response, Error> {
         let body = match change {
+            _ if let Some(request) = Request::of(change) => self.apply_consul(request)?.to_body(),
             Change::Put(put) if let Some(adoption) = Adoption::of(put) => {
                 return self.adopt(&adoption);
             }
@@ -368,7 +376,7 @@ impl Store {
                     let lease = self.leases.get(*id);
                     if lease.is_some_and(|lease| lease.ends_ms <= self.now_ms) {
                         self.revoke(*id);
-                        self.versions.commit();
+                        self.commit();
                     }
                 }
                 Body::Done
@@ -419,7 +427,7 @@ impl Store {
 
     /// How many bytes of the quota are in use.
     fn used(&self) -> u64 {
-        self.bytes() + self.leases.all().len() as u64 * ITEM_BYTES
+        self.bytes() + self.leases.all().len() as u64 * ITEM_BYTES + self.consul.bytes
     }
 
     /// Revokes a lease. Deletes all of its keys in one revision.
@@ -428,6 +436,7 @@ impl Store {
         for record in &keys {
             self.versions.delete(Keys::One(record.key()));
         }
+        self.end_session(id);
         self.leases.remove(id)
     }
 }

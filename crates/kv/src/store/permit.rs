@@ -55,7 +55,7 @@ impl Store {
         let writes = rights.level() >= Level::Write;
         match change {
             _ if rights.level() == Level::Admin => true,
-            _ if change.is_adoption() || change.is_auth() => false,
+            _ if change.is_adoption() || change.is_auth() || change.is_consul() => false,
             Change::Put(put) => self.permits_put(rights, put),
             Change::Delete(delete) => permits_delete(rights, delete),
             Change::Txn(txn) => self.permits_txn(rights, txn),
@@ -96,13 +96,25 @@ impl Store {
             && (put.lease == 0 || self.is_lease_within(put.lease, rights.writable()))
     }
 
-    /// Whether all keys of a lease are in `keys`. The time grows with the ranges, not the keys.
+    /// Whether all keys of a lease are in `keys`, also those that it holds as a session of Consul.
+    /// The time grows with the ranges, not the keys.
     pub fn is_lease_within(&self, lease: i64, keys: &KeySet) -> bool {
         let mut from: &[u8] = &[];
+        let next = |from| {
+            let leased = self
+                .versions
+                .leased_from(lease, from)
+                .next()
+                .map(|it| it.key());
+            leased
+                .into_iter()
+                .chain(self.consul.held(lease, from).next().map(|it| &*it.key))
+                .min()
+        };
         while !keys.is_all()
-            && let Some(record) = self.versions.leased_from(lease, from).next()
+            && let Some(key) = next(from)
         {
-            match keys.span_of(record.key()) {
+            match keys.span_of(key) {
                 Some(span) if span.end.is_empty() => break,
                 Some(span) => from = &span.end,
                 None => return false,

@@ -3,8 +3,9 @@
 //! The leader reads these numbers before it writes a change to the log. They have no influence on
 //! how a command is applied.
 
-use super::{FREE, ITEM_BYTES, Store, adopt, item_bytes};
+use super::{FREE, ITEM_BYTES, Store, adopt, consul, item_bytes};
 use crate::adoption::Adoption;
+use crate::consul::Request;
 use crate::record::{NUMBERS_BYTES_MAX, Record};
 use crate::request::{Change, PutRequest};
 use crate::txn;
@@ -45,6 +46,7 @@ impl Store {
             item_bytes(put) + kept.value.len() + NUMBERS_BYTES_MAX
         };
         match change {
+            _ if let Some(request) = Request::of(change) => consul::growth_bytes(self, &request),
             Change::Put(put) if let Some(it) = Adoption::of(put) => adopt::growth_bytes(&it),
             Change::Put(put) => of_put(put) as u64,
             Change::Txn(request) => txn::written_bytes(request, of_put) as u64,

@@ -15,6 +15,7 @@ use prost::encoding::message;
 use super::Store;
 use crate::answers::{Answer, Answers};
 use crate::auth::{Auth, Stored};
+use crate::consul::{Delay, Note, Session, Tables};
 use crate::leases::{Lease, Leases};
 use crate::record::{Place, Record};
 use crate::request::{AlarmMember, Settings};
@@ -42,6 +43,7 @@ pub struct Loading {
     older: Vec<Record>,
     leases: Leases,
     answers: Answers,
+    consul: Tables,
 }
 
 /// The bytes are not a valid snapshot.
@@ -72,12 +74,19 @@ struct Part {
     /// Cached responses for requests that clients might retry, sorted by `id.series`.
     #[prost(message, repeated, tag = "6")]
     answers: Vec<Answer>,
+    #[prost(message, repeated, tag = "7")]
+    notes: Vec<Note>,
+    #[prost(message, repeated, tag = "8")]
+    sessions: Vec<Session>,
+    #[prost(message, repeated, tag = "9")]
+    delays: Vec<Delay>,
 }
 
 impl Part {
     /// Number of items in this part.
     fn items(&self) -> u64 {
         let items = self.current.len() + self.older.len() + self.leases.len() + self.answers.len();
+        let items = items + self.notes.len() + self.sessions.len() + self.delays.len();
         u64::from(self.head.is_some()) + items as u64
     }
 }
@@ -109,6 +118,11 @@ struct Head {
     auth: Option<Stored>,
     #[prost(message, optional, tag = "11")]
     roster: Option<Patch>,
+    /// The number of notes, sessions and delays.
+    #[prost(uint64, tag = "12")]
+    consul_rows: u64,
+    #[prost(uint64, tag = "13")]
+    sessions_index: u64,
 }
 
 impl Store {
@@ -139,6 +153,8 @@ impl Store {
             alarms: self.alarms.iter_from(0).copied().collect(),
             auth: self.auth.stored(),
             roster: self.roster.stored(),
+            consul_rows: self.consul.rows(),
+            sessions_index: self.consul.index,
         }
     }
 }
@@ -184,6 +200,9 @@ impl Snapshot {
             older,
             leases,
             answers: answers.into_iter().map(Arc::unwrap_or_clone).collect(),
+            notes: rows(&store.consul.notes, &mut sent, &mut room),
+            sessions: rows(&store.consul.sessions, &mut sent, &mut room),
+            delays: rows(&store.consul.delays, &mut sent, &mut room),
         };
         let count = part.items();
         self.place += count;
@@ -194,6 +213,11 @@ impl Snapshot {
 fn records(list: &Sequence<Record>, sent: &mut usize, room: &mut usize) -> Vec<Bytes> {
     let records = items(list, sent, room, |record| record.bytes().len());
     records.into_iter().map(Record::into_bytes).collect()
+}
+
+fn rows<T: Message + Clone>(list: &Sequence<Arc<T>>, sent: &mut usize, room: &mut usize) -> Vec<T> {
+    let rows = items(list, sent, room, |row| row.encoded_len());
+    rows.into_iter().map(Arc::unwrap_or_clone).collect()
 }
 
 /// Takes the next items of `list` for one part of a snapshot.
@@ -265,6 +289,15 @@ impl Loading {
         for answer in part.answers {
             self.answers.insert(answer);
         }
+        part.notes
+            .into_iter()
+            .for_each(|it| self.consul.set_note(it));
+        part.sessions
+            .into_iter()
+            .for_each(|it| self.consul.add_session(it));
+        part.delays
+            .into_iter()
+            .for_each(|it| self.consul.add_delay(it));
         Ok(())
     }
 
@@ -272,12 +305,14 @@ impl Loading {
     ///
     /// # Errors
     /// [`BadSnapshot`]: parts are missing, or they come from different stores.
-    pub fn finish(self) -> Result<Store, BadSnapshot> {
+    pub fn finish(mut self) -> Result<Store, BadSnapshot> {
         let head = self.head.ok_or(BadSnapshot("it has no parts"))?;
         let items = (self.current.len() + self.older.len()) as u64;
         let (leases, answers) = (self.leases.all().len(), self.answers.all().len());
         let is_whole = (leases as u64, answers as u64) == (head.leases, head.answers);
-        if !is_whole || self.place != 1 + items + head.leases + head.answers {
+        let is_whole = is_whole && self.consul.rows() == head.consul_rows;
+        self.consul.index = head.sessions_index;
+        if !is_whole || self.place != 1 + items + head.leases + head.answers + head.consul_rows {
             return Err(BadSnapshot("some parts are missing"));
         }
         let versions = Versions::restore(head.counts, self.current, self.older);
@@ -285,6 +320,7 @@ impl Loading {
             versions: versions.ok_or(BadSnapshot("its numbers do not match"))?,
             leases: self.leases,
             answers: self.answers,
+            consul: self.consul,
             now_ms: head.now_ms,
             settings: head.settings,
             is_full: head.is_full,

@@ -72,6 +72,36 @@ impl Versions {
         Ok((changes, last))
     }
 
+    /// The changes of the current transaction.
+    pub(crate) fn uncommitted(&self) -> impl Iterator<Item = &Record> {
+        self.history
+            .iter_from(self.history.len() - self.changes as usize)
+    }
+
+    /// How many versions of `keys` there are.
+    pub(crate) fn count_all(&self, keys: Keys<'_>) -> usize {
+        self.places(keys).len() + places(&self.older, keys).len()
+    }
+
+    /// The highest revision among all versions of `keys`, or 0.
+    pub(crate) fn last_change(&self, keys: Keys<'_>) -> i64 {
+        let (now, mut old) = (self.places(keys), places(&self.older, keys));
+        if let Keys::One(_) = keys {
+            old.start = old.start.max(old.end.saturating_sub(1));
+        }
+        if now.len() + old.len() > VISITED_MAX {
+            let latest = self
+                .history
+                .iter_from(self.history.len().saturating_sub(VISITED_MAX));
+            if let Some(last) = latest.filter(|it| keys.contain(it.key())).last() {
+                return last.mod_revision();
+            }
+        }
+        let all = self.current.iter_from(now.start).take(now.len());
+        let all = all.chain(self.older.iter_from(old.start).take(old.len()));
+        all.map(Record::mod_revision).max().unwrap_or(0)
+    }
+
     /// Returns the changes of `keys` from one part of the history. `places` is the index range of
     /// this part.
     fn changes_at<'a>(&'a self, places: ops::Range<usize>, keys: Keys<'a>) -> Changes<'a> {

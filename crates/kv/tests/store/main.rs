@@ -10,6 +10,7 @@ mod model;
 mod once;
 mod roster;
 mod rules;
+mod sessions;
 mod steps;
 mod watches;
 

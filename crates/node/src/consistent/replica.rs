@@ -356,7 +356,7 @@ impl Replica {
         permit: impl FnOnce(&Store, &mut Change) -> Result<(), Error>,
     ) -> Result<Response, Error> {
         // A client cannot make these by itself: the service refuses each write without a key.
-        if !change.is_adoption() && !change.is_auth() {
+        if !change.is_adoption() && !change.is_auth() && !change.is_consul() {
             change.check_within(self.tuning.limits())?;
         }
         let group = self.led_group()?;

@@ -249,8 +249,10 @@ impl Call for AllLeases {
         let keys = service.judge(store.auth())?.rights.readable().clone();
         let leases = move || {
             // A lease without keys may be anybody's, and whoever knows its id can put a key on it.
-            let is_own =
-                |id| store.lease_keys(id).next().is_some() && store.is_lease_within(id, &keys);
+            let is_own = |id| {
+                store.lease_key_count(id) + store.held_count(id) > 0
+                    && store.is_lease_within(id, &keys)
+            };
             let shown = store.leases().filter(|id| keys.is_all() || is_own(*id));
             shown.map(|id| LeaseId { id }).collect()
         };

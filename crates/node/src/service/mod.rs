@@ -16,6 +16,8 @@
 //! ```
 
 mod access;
+#[doc(hidden)]
+pub mod consul;
 mod decode;
 mod download;
 mod entries;

@@ -35,6 +35,11 @@ pub(crate) async fn import(args: ImportArgs) -> Result<(), Failure> {
     for warning in losses.warnings() {
         stderr::write(Text::line(format!("dui: warning: {warning}")).as_str());
     }
+    if losses.of_consul {
+        stderr::write(
+            "dui: warning: Consul's clients see only consistent entries: import with --consistent for them\n",
+        );
+    }
     copied?;
     let count = progress.count;
     let entries = if count == 1 { "entry" } else { "entries" };

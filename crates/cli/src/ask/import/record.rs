@@ -60,11 +60,15 @@ pub(super) struct Record {
     pub(super) ttl_ms: Option<u64>,
     /// The id of the entry's lease. It is set only together with `ttl_ms`.
     pub(super) lease: Option<i64>,
+    /// Only in a record of Consul.
+    pub(super) flags: Option<u64>,
 }
 
 /// What the file has, and the import does not keep.
 #[derive(Debug, Default)]
 pub(super) struct Losses {
+    /// Whether records of Consul have become shared entries.
+    pub(super) of_consul: bool,
     fields: BTreeSet<String>,
     /// The number of entries that had a lease, but no time to live.
     leases: u64,
@@ -161,6 +165,7 @@ pub(super) fn parse(piece: &Piece, losses: &mut Losses) -> Result<Option<Record>
     Ok(Some(Record {
         key,
         value,
+        flags: fields.exact_flags(),
         content_type: fields.content_type,
         ttl_ms,
         lease: ttl_ms.and(lease),
@@ -202,6 +207,22 @@ impl Fields {
         flags.as_f64().or_else(|| flags.as_str()?.parse().ok())
     }
 
+    /// `None` also if the entry cannot be one of Consul, because it expires.
+    fn exact_flags(&self) -> Option<u64> {
+        let flags = self
+            .flags
+            .as_ref()
+            .filter(|_| self.ttl.is_none() && self.ttl_ms.is_none())?;
+        // Some tools write each number with a fraction. Above 2^53, they have rounded it.
+        let whole = flags
+            .as_f64()
+            .filter(|it| it.fract() == 0.0 && (0.0..9e15).contains(it));
+        flags
+            .as_u64()
+            .or(whole.map(|it| it as u64))
+            .or_else(|| flags.as_str()?.parse().ok())
+    }
+
     fn ttl_ms(&self) -> Result<Option<u64>, String> {
         let (name, ttl) = match (self.ttl_ms.as_deref(), self.ttl.as_deref()) {
             (None, None) => return Ok(None),
@@ -238,7 +259,10 @@ impl Fields {
     fn ignored(&self) -> impl Iterator<Item = &str> {
         let has_lease = self.lease.as_deref().is_some_and(|lease| *lease != 0);
         let unused = [
-            ("flags", self.flags.is_some() && self.flags() != Some(0.0)),
+            (
+                "flags",
+                self.flags.is_some() && self.flags() != Some(0.0) && self.exact_flags().is_none(),
+            ),
             ("lease", has_lease && self.lease().is_none()),
             ("more", self.more.is_some()),
             ("ttl", self.ttl.is_some() && self.ttl_ms.is_some()),
@@ -286,7 +310,14 @@ mod tests {
             r#"{"key":"YQ==","create_revision":2,"mod_revision":2,"version":1,"value":"ODA="}"#,
             r#"{"header":{"revision":4},"kvs":[{"key":"YQ==","value":"ODA="}],"count":1}"#,
         ] {
-            let expected = (vec![record(b"a", b"80")], Vec::new());
+            let flags = text.contains("flags").then_some(0);
+            let expected = (
+                vec![Record {
+                    flags,
+                    ..record(b"a", b"80")
+                }],
+                Vec::new(),
+            );
             assert_eq!(read(text).unwrap(), expected, "{text}");
         }
         let empty = read(r#"{"key":"/w==","mod_revision":2}"#).unwrap().0;
@@ -309,7 +340,8 @@ mod tests {
             lives,
             [(Some(60_000), None), (Some(9), Some(42)), none, none]
         );
-        assert_eq!(warnings[0], "these fields are ignored: 'colour', 'flags'");
+        assert_eq!(warnings[0], "these fields are ignored: 'colour'");
+        assert_eq!(records[2].flags, Some(42));
         assert!(warnings[1].starts_with("1 of the entries had a lease"));
         assert!(warnings[2].contains("--limit"));
     }

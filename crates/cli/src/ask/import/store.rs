@@ -4,17 +4,20 @@
 //! lease have a given id.
 
 use std::collections::BTreeMap;
+use std::sync::Once;
 
 use dui_client::{Binary, Client, Error, Operation, WriteOptions};
 use dui_node::core::EntryKey;
 use dui_node::core::entry::CONTENT_TYPE_BYTES_MAX;
+use dui_node::kv::consul::OPS_MAX;
 use serde::de::IgnoredAny;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::record::{Losses, Record};
 use crate::ask::size;
 use crate::etcd_json::Lease;
 use crate::failure::Failure;
+use crate::stderr;
 
 /// The limit for the keys and values of a request that has several entries.
 const BATCH_BYTES_MAX: usize = 1 << 20;
@@ -28,6 +31,7 @@ const LEASES_MAX: usize = 8;
 const TOO_LARGE: [i32; 2] = [3, 8];
 /// The gRPC code for a lease that exists already.
 const EXISTS: i32 = 9;
+const UNIMPLEMENTED: i32 = 12;
 
 /// The kind of entries that an import writes.
 pub(super) enum Store {
@@ -59,6 +63,10 @@ impl Store {
                 return Err("its key is empty".into());
             }
             return size::check_value(record.value.len() as u64, true);
+        }
+        losses.of_consul |= record.flags.is_some();
+        if record.flags > Some(0) {
+            losses.field("flags");
         }
         let key = str::from_utf8(&record.key);
         let key = key.map_err(|_| "the key of a shared entry must be UTF-8: use --consistent")?;
@@ -141,8 +149,32 @@ async fn write_consistent(client: &Client, batch: &[Record]) -> Result<(), Stopp
 
 /// Writes the first records in one transaction, and returns their number.
 async fn transact(client: &Client, records: &[Record]) -> Result<usize, Error> {
+    let ops: Vec<_> = records
+        .iter()
+        .take(OPS_MAX)
+        .map_while(as_of_consul)
+        .collect();
+    let mut has_consul = true;
+    if !ops.is_empty() {
+        match client.consul_txn(&ops).await {
+            Err(Error::Etcd {
+                code: UNIMPLEMENTED,
+                ..
+            }) => has_consul = false,
+            done => return done.map(|()| ops.len()),
+        }
+    }
+    static WARNING: Once = Once::new();
+    if !has_consul && records.iter().any(|it| it.flags > Some(0)) {
+        WARNING.call_once(|| {
+            stderr::write("dui: warning: 'flags' are ignored until all nodes are upgraded\n")
+        });
+    }
     let (mut leases, mut puts) = (BTreeMap::new(), Vec::new());
-    for record in records {
+    for record in records
+        .iter()
+        .take_while(|it| !has_consul || as_of_consul(it).is_none())
+    {
         let mut lease = 0;
         if let Some(ttl_ms) = record.ttl_ms {
             let wanted = (record.lease, ttl_ms.div_ceil(1_000));
@@ -159,6 +191,14 @@ async fn transact(client: &Client, records: &[Record]) -> Result<usize, Error> {
     let count = puts.len();
     let _: IgnoredAny = client.gateway("kv/txn", &json!({"success": puts})).await?;
     Ok(count)
+}
+
+/// Only Consul's API sets flags.
+fn as_of_consul(record: &Record) -> Option<Value> {
+    let (flags, key) = (record.flags?, str::from_utf8(&record.key).ok()?);
+    Some(
+        json!({"KV": {"Verb": "set", "Key": key, "Value": Binary(record.value.clone()), "Flags": flags}}),
+    )
 }
 
 /// Grants a lease for some seconds, and returns its id. A lease that exists is left as it is.

@@ -68,6 +68,15 @@ pub enum Method {
     /// Reads or changes tokens, invitations and hosts.
     #[doc(hidden)]
     Roster = 29,
+    /// Reads Consul's keys or sessions.
+    #[doc(hidden)]
+    ConsulRead = 30,
+    /// Runs a transaction of Consul, or creates a session.
+    #[doc(hidden)]
+    ConsulTxn = 31,
+    /// Waits until a session begins or ends.
+    #[doc(hidden)]
+    ConsulWait = 32,
 }
 
 /// Which leaders of older releases know a method.
@@ -95,6 +104,7 @@ impl Method {
                 | Self::Hash
                 | Self::Snapshot
                 | Self::Backup
+                | Self::ConsulWait
         )
     }
 
@@ -105,7 +115,8 @@ impl Method {
             | TimeToLive | Leases | Campaign | Leader | Wait | Look | List | Watch | Adopt => {
                 Class::Store
             }
-            Rights | Login | Accounts | Administer | Command | Roster => Class::Rights,
+            Rights | Login | Accounts | Administer | Command | Roster | ConsulRead | ConsulTxn
+            | ConsulWait => Class::Rights,
             Hash | Snapshot | Backup | MoveLeader => Class::Maintenance,
         }
     }

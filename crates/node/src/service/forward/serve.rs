@@ -15,6 +15,7 @@ use crate::limits::budget::Account;
 use crate::limits::lane::Claim;
 use crate::rpc::{LINK_ACCEPTED, Tunnels};
 use crate::service::access::Service;
+use crate::service::consul;
 use crate::service::decode::{decode, malformed};
 use crate::service::entries::Write;
 use crate::service::error::Error;
@@ -154,6 +155,9 @@ impl<'a> Request<'a> {
             Method::Hash => self.call::<HashKvRequest>(decode(bytes)?),
             Method::Snapshot => self.call(Snapshot),
             Method::Backup => self.call(Backup),
+            Method::ConsulRead => self.call::<consul::Read>(decode(bytes)?),
+            Method::ConsulTxn => self.call::<consul::Txn>(decode(bytes)?),
+            Method::ConsulWait => self.call::<consul::NextSession>(decode(bytes)?),
             Method::Roster => self.call::<Ask>(decode(bytes)?),
             Method::MoveLeader => self.call::<MoveLeaderRequest>(decode(bytes)?),
             Method::Watch => Box::pin(self.watch()),

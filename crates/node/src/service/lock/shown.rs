@@ -182,7 +182,37 @@ fn all(store: &Store, readable: &KeySet, now_ms: u64) -> Vec<Queue> {
         readable.covers(Keys::new(&range.key, &range.range_end))
     });
     let queue = |name| queue(&Order::of(store, name), store, name, now_ms);
-    names.into_iter().map(queue).collect()
+    let mut all: Vec<_> = names.iter().copied().map(queue).collect();
+    let held = store
+        .held_keys()
+        .filter(|it| !names.contains(it) && readable.covers(Keys::One(it)));
+    all.extend(held.filter_map(|key| of_session(store, key, now_ms)));
+    all.sort_by(|one, other| one.name.cmp(&other.name));
+    all
+}
+
+/// A key that a session of Consul holds. Its other clients wait without a queue.
+fn of_session(store: &Store, key: &[u8], now_ms: u64) -> Option<Queue> {
+    let (session, acquired) = store.holder(key)?;
+    let name = if session.name.is_empty() {
+        "a session of Consul"
+    } else {
+        &session.name
+    };
+    let holder = Shown {
+        key: key.into(),
+        create_revision: acquired,
+        mod_revision: acquired,
+        lease: session.lease,
+        // The first byte marks a lock, as opposed to an election.
+        value: format!("\0{} at {}", name.replace('\0', " "), session.node).into(),
+        age_ms: now_ms.saturating_sub(store.granted_ms(session.lease)?),
+    };
+    Some(Queue {
+        name: key.into(),
+        places: vec![holder],
+        count: 1,
+    })
 }
 
 fn queue(order: &Order, store: &Store, name: &[u8], now_ms: u64) -> Queue {

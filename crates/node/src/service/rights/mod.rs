@@ -9,6 +9,6 @@ pub(super) mod identity;
 pub(super) mod judge;
 pub(super) mod login;
 pub(super) mod own;
-mod owner;
+pub(super) mod owner;
 pub(super) mod passwords;
 pub(super) mod rules;

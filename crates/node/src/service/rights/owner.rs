@@ -19,13 +19,13 @@ const MARK: i64 = 0x6_d15e;
 
 /// The caller of a change.
 #[derive(Clone, Copy)]
-pub(super) struct Owner<'a> {
+pub(in crate::service) struct Owner<'a> {
     name: &'a str,
     is_user: bool,
 }
 
 impl<'a> Owner<'a> {
-    pub(super) fn of(granted: &'a Granted, identity: &'a Identity) -> Self {
+    pub(in crate::service) fn of(granted: &'a Granted, identity: &'a Identity) -> Self {
         Self {
             name: granted
                 .name
@@ -38,12 +38,12 @@ impl<'a> Owner<'a> {
 
     /// A repeated request gets the stored answer, whatever keys that shows. So the ids of each
     /// limited client are moved to where no other client's ids are.
-    pub(super) fn series(self, series: u64, auth: &Auth) -> u64 {
+    pub(in crate::service) fn series(self, series: u64, auth: &Auth) -> u64 {
         // Only a namesake differs from older leaders, so that a repetition survives an upgrade.
         self.hash(series, !self.is_user && auth.user(self.name).is_ok())
     }
 
-    pub(super) fn new_lease(self, store: &Store) -> Result<i64, Error> {
+    pub(in crate::service) fn new_lease(self, store: &Store) -> Result<i64, Error> {
         loop {
             let random = getrandom::u64().map_err(|error| {
                 Error::internal(format!("the system gives no random numbers: {error}"))
@@ -56,25 +56,21 @@ impl<'a> Owner<'a> {
     }
 
     /// Refuses a change that takes another client's lease, if no key of the lease decides.
-    pub(super) fn check(
+    pub(in crate::service) fn check(
         self,
         store: &Store,
         rights: &Rights,
         change: &Change,
     ) -> Result<(), AuthError> {
-        let is_foreign = |id: i64| {
-            id >> (RANDOM_BITS + HASH_BITS) == MARK
-                && id != self.lease(id >> HASH_BITS)
-                && store.granted_ms(id).is_some()
-                && store.lease_key_count(id) == 0
-        };
+        let is_foreign = |id| self.is_foreign(store, id);
         // With its own key on the lease, a client could revoke it. One that cannot list the lease
-        // has got the id from its owner.
-        let may_list = rights.readable().is_all();
+        // has got the id from its owner, unless it is a session, which each of its keys shows.
+        let is_taken =
+            |id| (rights.readable().is_all() || store.session(id).is_some()) && is_foreign(id);
         let takes = match change {
             Change::Revoke(lease) => is_foreign(lease.id),
-            Change::Put(put) => may_list && is_foreign(put.lease),
-            Change::Txn(txn) => may_list && puts_on(txn, &is_foreign),
+            Change::Put(put) => is_taken(put.lease),
+            Change::Txn(txn) => puts_on(txn, &is_taken),
             Change::Once(once) => {
                 return once
                     .change
@@ -87,6 +83,14 @@ impl<'a> Owner<'a> {
             true => Err(AuthError::Forbidden),
             false => Ok(()),
         }
+    }
+
+    /// Whether the lease is another client's, and has no key that would say who may use it.
+    pub(in crate::service) fn is_foreign(self, store: &Store, id: i64) -> bool {
+        id >> (RANDOM_BITS + HASH_BITS) == MARK
+            && id != self.lease(id >> HASH_BITS)
+            && store.granted_ms(id).is_some()
+            && store.lease_key_count(id) + store.held_count(id) == 0
     }
 
     /// The id of this owner that begins with `head`.

@@ -1,0 +1,133 @@
+//! Keys: `/v1/kv`.
+
+use axum::http::StatusCode;
+use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use dui_kv::consul::{Fault, Listing, Op, Pair, Request, Verb};
+use dui_node::service::consul::Subject;
+
+use super::call::Call;
+use super::wire::{internal, lease_of, refused, shown, unknown_session};
+use crate::consul::parameters::Failure;
+use crate::exchange::answer::{encoded, json_response};
+use crate::exchange::body::Body;
+use crate::exchange::refusal::Refusal;
+use crate::services::reader::array;
+
+pub(crate) async fn get(call: Call) -> Result<Response, Failure> {
+    let (are_names, is_tree) = (call.has("keys"), call.has("keys") || call.has("recurse"));
+    let key = key(&call, is_tree)?.to_owned();
+    let is_root = key.is_empty();
+    // Consul still knows the second spelling.
+    let separator = call
+        .parameters
+        .given("separator")
+        .or(call.parameters.given("seperator"));
+    let separator = are_names.then(|| separator.unwrap_or_default().into());
+    let Listing {
+        index, mut pairs, ..
+    } = call
+        .read(
+            if is_tree {
+                Subject::Tree(key)
+            } else {
+                Subject::Key(key)
+            },
+            separator,
+        )
+        .await?;
+    pairs.retain(|it| str::from_utf8(&it.key).is_ok());
+    let response = match pairs.first() {
+        None if !(are_names && is_root) => StatusCode::NOT_FOUND.into_response(),
+        // The dashboard has the same origin, so a browser must not run a value.
+        Some(pair) if !is_tree && call.has("raw") => {
+            let headers = [
+                (CONTENT_TYPE, "text/plain"),
+                (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+                (CONTENT_SECURITY_POLICY, "sandbox"),
+            ];
+            (headers, pair.value.clone()).into_response()
+        }
+        _ => {
+            let bytes = pairs.iter().map(Pair::bytes).sum();
+            json_response(
+                call.render(bytes, move || match are_names {
+                    true => array(pairs.iter().filter_map(shown).map(|it| it.key)),
+                    false => array(pairs.iter().filter_map(shown)),
+                })
+                .await,
+            )
+        }
+    };
+    Ok(call.indexed(index, response))
+}
+
+pub(crate) async fn put(call: Call, body: Result<Body, Refusal>) -> Result<Response, Failure> {
+    let verb = verb(
+        &call,
+        &[
+            ("cas", Verb::Cas),
+            ("acquire", Verb::Lock),
+            ("release", Verb::Unlock),
+        ],
+    )?;
+    let value = Bytes::from_owner(body.map_err(refused)?.0);
+    write(&call, verb.unwrap_or(Verb::Set), value).await
+}
+
+pub(crate) async fn delete(call: Call) -> Result<Response, Failure> {
+    let verb = verb(
+        &call,
+        &[("recurse", Verb::DeleteTree), ("cas", Verb::DeleteCas)],
+    )?;
+    write(&call, verb.unwrap_or(Verb::Delete), Bytes::new()).await
+}
+
+async fn write(call: &Call, verb: Verb, value: Bytes) -> Result<Response, Failure> {
+    let session = call
+        .parameters
+        .given("acquire")
+        .or(call.parameters.given("release"))
+        .unwrap_or_default();
+    let op = Op {
+        verb: verb.into(),
+        key: key(call, verb.is_for_tree())?.to_owned().into(),
+        value,
+        flags: call.number("flags")?.unwrap_or(0),
+        index: call.number("cas")?.unwrap_or(0),
+        session: lease_of(session),
+    };
+    match call
+        .run(Request {
+            ops: vec![op],
+            session: None,
+            bytes_max: None,
+        })
+        .await?
+        .failed
+        .first()
+    {
+        Some(failed) if failed.fault() == Fault::UnknownSession => {
+            Err(internal(unknown_session(session)))
+        }
+        failed => Ok(json_response(encoded(&failed.is_none()))),
+    }
+}
+
+fn key(call: &Call, is_tree: bool) -> Result<&str, Failure> {
+    Some(call.rest(2))
+        .filter(|it| is_tree || !it.is_empty())
+        .ok_or_else(|| Failure::bad("Missing key name"))
+}
+
+fn verb(call: &Call, all: &[(&str, Verb)]) -> Result<Option<Verb>, Failure> {
+    let mut given = all.iter().filter(|it| call.has(it.0));
+    match (given.next(), given.next()) {
+        (Some(one), Some(other)) => Err(Failure::bad(format!(
+            "Conflicting flags: pass {} or {}",
+            one.0, other.0
+        ))),
+        (one, _) => Ok(one.map(|it| it.1)),
+    }
+}

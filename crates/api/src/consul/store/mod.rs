@@ -1,0 +1,10 @@
+//! Store: Consul's routes for keys, transactions and sessions. They translate to [`dui_kv::consul`].
+
+mod call;
+pub(crate) mod keys;
+pub(crate) mod reaper;
+pub(crate) mod sessions;
+pub(crate) mod txn;
+mod wire;
+
+pub(crate) use wire::{has, refuse};

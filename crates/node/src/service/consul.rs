@@ -1,0 +1,320 @@
+//! Consul: the calls for its keys and sessions, on any node.
+
+use std::time::Duration;
+
+use dui_kv::consul::{Listing, Outcome, Pair, Request, Session, Verb};
+use dui_kv::{AuthError, Change, KeySet, Keys, Level, RangeRequest, Span, Store};
+use prost::{Message, Oneof};
+use tokio::time::timeout;
+
+use super::access::Service;
+use super::decode::malformed;
+use super::error::Error;
+use super::forward::method::Method;
+use super::rights::owner::Owner;
+use super::route::{Call, Effect, Needs, Plan};
+
+/// A read that visits more versions runs in another thread.
+const VISITS_HERE_MAX: usize = 1_000;
+/// A manager that has lost the lead may hear of no further session.
+const SESSIONS_WAIT: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Message)]
+pub struct Read {
+    #[prost(oneof = "Subject", tags = "1, 2, 3, 4")]
+    pub subject: Option<Subject>,
+    /// For a tree: lists only the names, up to this separator unless it is empty.
+    #[prost(string, optional, tag = "5")]
+    pub separator: Option<String>,
+    #[prost(bool, tag = "6")]
+    pub is_stale: bool,
+    /// The contents are left out unless their index is higher.
+    #[prost(uint64, tag = "7")]
+    pub after: u64,
+    /// The contents are left out if they are larger.
+    #[prost(uint64, tag = "8")]
+    pub bytes_max: u64,
+}
+
+#[derive(Clone, PartialEq, Eq, Oneof)]
+pub enum Subject {
+    #[prost(string, tag = "1")]
+    Key(String),
+    /// As in Consul, a caller gets the keys that it may read.
+    #[prost(string, tag = "2")]
+    Tree(String),
+    #[prost(int64, tag = "3")]
+    Session(i64),
+    /// Those of the node with this name, or all.
+    #[prost(string, tag = "4")]
+    Sessions(String),
+}
+
+#[derive(Clone, Message)]
+pub(super) struct Txn {
+    #[prost(message, required, tag = "1")]
+    request: Request,
+    #[prost(bool, tag = "2")]
+    is_stale: bool,
+}
+
+#[derive(Clone, Message)]
+pub(super) struct NextSession {
+    #[prost(uint64, tag = "1")]
+    after: u64,
+}
+
+impl Service {
+    /// Returns at the latest when the index of the sessions is above `after`.
+    #[doc(hidden)]
+    pub async fn next_session(&self, after: u64) -> Result<(), Error> {
+        self.call(NextSession { after }).await
+    }
+
+    #[doc(hidden)]
+    pub async fn consul_read(&self, read: Read) -> Result<Listing, Error> {
+        self.call(read).await
+    }
+
+    /// `is_stale` counts only if the request does not write.
+    #[doc(hidden)]
+    pub async fn consul(&self, request: Request, is_stale: bool) -> Result<Outcome, Error> {
+        self.call(Txn { request, is_stale }).await
+    }
+
+    async fn to_read(&self, is_stale: bool) -> Result<Store, Error> {
+        if is_stale {
+            self.copy()
+        } else {
+            Ok(self.consistent.read_here().await?)
+        }
+    }
+
+    async fn visiting<T: Send + 'static>(
+        &self,
+        visits: usize,
+        read: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        if visits > VISITS_HERE_MAX {
+            self.node().budget.pass(read).await
+        } else {
+            read()
+        }
+    }
+}
+
+fn reading(method: Method, is_stale: bool) -> Plan {
+    Plan(
+        method,
+        if is_stale {
+            Needs::Copy
+        } else {
+            Needs::CurrentCopy
+        },
+        Effect::Reads,
+    )
+}
+
+impl Call for Txn {
+    type Output = Outcome;
+
+    fn plan(&self) -> Plan {
+        match self.request.writes() {
+            true => Plan(Method::ConsulTxn, Needs::Leader, Effect::Writes),
+            false => reading(Method::ConsulTxn, self.is_stale),
+        }
+    }
+
+    fn encoded(&self) -> Vec<u8> {
+        self.encode_to_vec()
+    }
+
+    async fn run(self, service: &Service) -> Result<Outcome, Error> {
+        let Self {
+            mut request,
+            is_stale,
+        } = self;
+        if !request.writes() {
+            let store = service.to_read(is_stale).await?;
+            let visits = store.check_consul(&request, service.limits())?;
+            service.permit(&store, |it| store.permits_consul(it, &request))?;
+            return Ok(service
+                .visiting(visits, move || store.read_consul(&request))
+                .await);
+        }
+        let change = request.to_change();
+        let permit = |store: &Store, change: &mut Change| {
+            store.check_consul(&request, service.limits())?;
+            let granted = service.permit(store, |it| store.permits_consul(it, &request))?;
+            let owner = Owner::of(&granted, service.identity());
+            let mut locks = request.ops.iter().filter(|it| it.verb() == Verb::Lock);
+            if !granted.rights.writable().is_all()
+                && locks.any(|it| owner.is_foreign(store, it.session))
+            {
+                return Err(AuthError::Forbidden.into());
+            }
+            if let Some(session) = &mut request.session {
+                session.lease = owner.new_lease(store)?;
+                *change = request.to_change();
+            }
+            Ok(())
+        };
+        Outcome::of(service.replica().write_if(change, permit).await?).ok_or_else(malformed)
+    }
+}
+
+impl Call for NextSession {
+    type Output = ();
+
+    fn plan(&self) -> Plan {
+        reading(Method::ConsulWait, true)
+    }
+
+    fn encoded(&self) -> Vec<u8> {
+        self.encode_to_vec()
+    }
+
+    async fn run(self, service: &Service) -> Result<(), Error> {
+        service.permit(&service.copy()?, |it| it.level() >= Level::Read)?;
+        let mut changes = service.replica().changes();
+        let has_risen = || {
+            service
+                .copy()
+                .map_or(true, |it| it.sessions_index() > self.after)
+        };
+        let waiting = async { while !has_risen() && changes.changed().await.is_ok() {} };
+        _ = timeout(SESSIONS_WAIT, waiting).await;
+        Ok(())
+    }
+}
+
+impl Call for Read {
+    type Output = Listing;
+
+    fn plan(&self) -> Plan {
+        reading(Method::ConsulRead, self.is_stale)
+    }
+
+    fn encoded(&self) -> Vec<u8> {
+        self.encode_to_vec()
+    }
+
+    async fn run(mut self, service: &Service) -> Result<Listing, Error> {
+        let store = service.to_read(self.is_stale).await?;
+        let granted = service.permit(&store, |it| it.level() >= Level::Read)?;
+        let readable = granted.rights.readable();
+        Ok(match self.subject.take().ok_or_else(malformed)? {
+            Subject::Key(key) => {
+                let keys = Keys::One(key.as_bytes());
+                readable
+                    .covers(keys)
+                    .then_some(())
+                    .ok_or(AuthError::Forbidden)?;
+                let mut listing = self.listing(
+                    &store,
+                    store.index_of(keys),
+                    store.pairs(keys),
+                    Pair::bytes,
+                    |it| &mut it.pairs,
+                );
+                listing.ranges.push(RangeRequest {
+                    key: key.into(),
+                    ..RangeRequest::default()
+                });
+                listing
+            }
+            Subject::Tree(prefix) => {
+                let keys = KeySet::from_iter([Span::prefix(prefix.as_bytes())]).within(readable);
+                let visits = keys
+                    .spans()
+                    .iter()
+                    .map(|it| store.index_visits(it.keys()))
+                    .sum();
+                service
+                    .visiting(visits, move || self.tree(&store, &keys, prefix.len()))
+                    .await
+            }
+            Subject::Session(lease) => self.sessions(&store, store.session(lease).into_iter()),
+            Subject::Sessions(node) => {
+                let identity = service.identity().clone();
+                service
+                    .visiting(usize::MAX, move || {
+                        let (owner, keys) =
+                            (Owner::of(&granted, &identity), granted.rights.readable());
+                        let is_shown = |id| {
+                            keys.is_all()
+                                || store.is_lease_within(id, keys) && !owner.is_foreign(&store, id)
+                        };
+                        let all = store
+                            .sessions()
+                            .filter(|it| node.is_empty() || it.node.eq_ignore_ascii_case(&node));
+                        self.sessions(&store, all.filter(|it| is_shown(it.lease)))
+                    })
+                    .await
+            }
+        })
+    }
+}
+
+impl Read {
+    fn tree(&self, store: &Store, keys: &KeySet, skipped: usize) -> Listing {
+        let all = keys.spans();
+        let spans = || all.iter();
+        let index = spans()
+            .map(|it| store.index_of(it.keys()))
+            .max()
+            .unwrap_or(1);
+        let pairs: Box<dyn Iterator<Item = Pair>> = match &self.separator {
+            None => Box::new(spans().flat_map(|it| store.pairs(it.keys()))),
+            Some(separator) => {
+                let names = spans().flat_map(|it| store.names(it, skipped, separator.as_bytes()));
+                Box::new(names.map(|key| Pair {
+                    key: key.into(),
+                    ..Pair::default()
+                }))
+            }
+        };
+        let mut listing = self.listing(store, index, pairs, Pair::bytes, |it| &mut it.pairs);
+        listing.pairs.dedup_by(|one, other| one.key == other.key);
+        let range = |it: &Span| RangeRequest {
+            key: it.start.clone(),
+            range_end: it.end.clone().max(vec![0]),
+            ..RangeRequest::default()
+        };
+        listing.ranges.extend(spans().map(range));
+        listing
+    }
+
+    fn sessions<'a>(&self, store: &Store, all: impl Iterator<Item = &'a Session>) -> Listing {
+        let bytes = |it: &Session| it.encoded_len() + size_of::<Session>();
+        self.listing(store, store.sessions_index(), all.cloned(), bytes, |it| {
+            &mut it.sessions
+        })
+    }
+
+    fn listing<T>(
+        &self,
+        store: &Store,
+        index: u64,
+        items: impl Iterator<Item = T>,
+        size: fn(&T) -> usize,
+        list: fn(&mut Listing) -> &mut Vec<T>,
+    ) -> Listing {
+        let (mut listing, mut bytes) = (
+            Listing {
+                index,
+                revision: store.revision(),
+                ..Listing::default()
+            },
+            0,
+        );
+        for item in items.take(if index > self.after { usize::MAX } else { 0 }) {
+            bytes += size(&item) as u64;
+            list(&mut listing).extend((bytes <= self.bytes_max).then_some(item));
+        }
+        if bytes > self.bytes_max {
+            (*list(&mut listing), listing.withheld_bytes) = (Vec::new(), bytes);
+        }
+        listing
+    }
+}
