@@ -1,12 +1,13 @@
-"""Fifty processes of five kinds take the same lock in turn, whatever happens to the managers and to them.
+"""Sixty processes of six kinds take locks in turn, whatever happens to the managers and to them.
 
-They are `dui lock`, `etcdctl lock`, the examples `lock` of the clients for Go and Python, and python-etcd3, whose locks
-exclude only one another. There are five managers and a worker, on hosts of their own, and the faults of `linearizable`.
+They are `dui lock`, `etcdctl lock`, the examples `lock` of the clients for Go and Python, python-etcd3, and sessions of
+Consul's API. The first four kinds share a lock, and each of the last two has its own.
+There are five managers and a worker, on hosts of their own, and the faults of `linearizable`.
 Each process that gets the lock runs `holder.py`, which writes to a store. Some processes are stopped for longer than
 their lock lives, and some are killed.
 
 The store refuses tokens that are too old. So no holder may write after a later one. Without that rule it would happen:
-otherwise the show would prove nothing.
+otherwise the show would prove nothing. A holder whose session outlives its writes must not even be refused.
 
 `SOAK_MINUTES` sets a shorter time than half an hour, to try the show.
 """
@@ -27,6 +28,9 @@ PART_MINUTES = 5
 LOCKERS_EACH = 10
 HOST, NAME = "127.0.0.1", "exclusion"
 NODE = f"{HOST}:{faults.PORT}"
+OWN_STORES = {"etcd3": "etcd3-store", "consul": "consul-store"}
+# The file with the tokens of the holders whose sessions have outlived their writes.
+KEPT = "kept"
 FREE_MS_MAX = 50
 # For each kind.
 HOLDERS_A_MINUTE_MIN = 5
@@ -55,11 +59,12 @@ def main(show):
         turns = json.loads(hosts[-1].sh(loader.program, "-n", LOCKERS_EACH * len(kinds), "turns", NODE))
         show.judge("a lock that is released belongs to the next one after", turns["free_ms"], "ms",
                    worst_max=FREE_MS_MAX)
-        files = {kind: show.dir / ("etcd3-store" if kind == "etcd3" else "store") for kind in kinds}
+        files = {kind: show.dir / OWN_STORES.get(kind, "store") for kind in kinds}
         kinds_at = {file: [kind for kind in kinds if files[kind] == file] for file in files.values()}
         for file in kinds_at:
             file.write_text("0")
             notes(file).touch()
+        (show.dir / KEPT).touch()
         running = [start(show, hosts[number % len(hosts)], kind, argv, files[kind])
                    for kind, argv in kinds.items() for number in range(LOCKERS_EACH)]
         running.append(show.spawn(["/bin/sh", "-c", RESUME, show.dir / "paused"]))
@@ -75,6 +80,7 @@ def main(show):
                 os.killpg(process.pid, signal.SIGKILL)
     for file, users in kinds_at.items():
         judge(show, file, users)
+    judge_sessions(show, files["consul"])
 
 
 def lockers(show):
@@ -86,6 +92,8 @@ def lockers(show):
         "python": [*lab.python_client(), python, NODE, NAME],
         "etcdctl": [shutil.which("etcdctl"), "--endpoints", NODE, "lock", NAME, "--", "sh", "-c", WITH_TOKEN, "sh"],
         "etcd3": [lab.DEBIAN_PYTHON, lab.REPO / "tests/locks/locker.py", HOST, faults.PORT, NAME],
+        "consul": [lab.DEBIAN_PYTHON, "-IS", lab.REPO / "tests/locks/session_locker.py", NODE, f"consul/{NAME}",
+                   show.dir / KEPT],
     }
 
 
@@ -156,6 +164,14 @@ def judge(show, store, kinds):
               f"at most {REFUSED_AT_ONCE_MAX:.0%}" + lab.listed(refused))
 
 
+def judge_sessions(show, store):
+    """Whether two living sessions have held the key at once. The store then refuses the one with the lower token."""
+    kept = set((show.dir / KEPT).read_text().split())
+    overtaken = sorted({write.holder for write in written(store) if write.token in kept and write.is_accepted == "0"})
+    show.must(kept and not overtaken, f"{store.name}: {len(overtaken)} of {len(kept):,} holders with a living session "
+              "met a second holder" + lab.listed(overtaken))
+
+
 def late(writes):
     """The holders that have written again after another one."""
     latest, earlier, found = None, set(), []
@@ -170,7 +186,8 @@ def late(writes):
 
 if __name__ == "__main__":
     verdict.run("exclusion", main, limits=[
-        f"{5 * LOCKERS_EACH} lockers of 5 kinds, {MINUTES:g} minutes of faults: no write is accepted after one of a later "
+        f"{6 * LOCKERS_EACH} lockers of 6 kinds, {MINUTES:g} minutes of faults: no write is accepted after one of a later "
         "holder; without tokens, some would be",
+        "no key has two holders with living sessions",
         f"a lock that is released belongs to the next one within {FREE_MS_MAX} ms",
     ])

@@ -20,8 +20,8 @@ import time
 
 # The probability of each of the two disturbances.
 MISHAPS = 0.005
-# The duration of a stop. The locks live for 10 s.
-PAST_S = 13
+# The duration of a stop. The locks live for 10 s, and a session of Consul for twice its TTL of 10 s.
+PAST_S, SESSION_PAST_S = 13, 23
 WORK_S = 0.05
 
 
@@ -36,12 +36,13 @@ def main(store, kind):
     dice = random.random()
     if dice < 2 * MISHAPS:
         is_killed = dice < MISHAPS
+        past_s = SESSION_PAST_S if kind == "consul" else PAST_S
         if not is_killed:
             # The show sends SIGCONT, because this process and its children may be killed before.
             with open(os.path.join(os.path.dirname(store), "paused"), "a", encoding="ascii") as paused:
-                paused.write(f"{locker} {PAST_S + 1}\n")
+                paused.write(f"{locker} {past_s + 1}\n")
         os.kill(locker, signal.SIGKILL if is_killed else signal.SIGSTOP)
-        time.sleep(PAST_S)
+        time.sleep(past_s)
         write(store, holder, token)
     else:
         time.sleep(random.uniform(0, WORK_S))
