@@ -149,7 +149,7 @@ def py_consul(case):
 
 
 def run_suite(case, count, selection):
-    """Some tests in `test_aio.py` expect answers within 10 ms. So they need an idle machine."""
+    """Some tests in `test_aio.py` expect answers within 20 ms. So they need a release build and an idle machine."""
     source = case.dir / "source"
     source.mkdir()
     net.sh("tar", "--extract", "--strip-components=1", "--directory", source, "--file", *SUITE.glob("*.tar.gz"))
