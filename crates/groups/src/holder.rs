@@ -14,15 +14,16 @@ use tokio::time::Instant;
 use crate::lessee::{EARLY_MAX, write};
 use crate::world::{FOUNDERS, World};
 
-const TTL_MS: u64 = 1_000;
-const DELAY_MS: u64 = 1_000;
+const TTL_MS: u64 = 2_000;
+const DELAY_MS: u64 = 600;
+const PAUSE_MS: u64 = 300;
 const SAFE: Duration = Duration::from_millis(2 * TTL_MS + DELAY_MS).saturating_sub(EARLY_MAX);
 
 /// No other client uses the leases from `first_id` on.
 pub(crate) async fn work(world: Arc<World>, first_id: i64) {
     for lease in (first_id..).take_while(|_| !world.is_over()) {
         contend(&world, lease).await;
-        world.wait(TTL_MS).await;
+        world.wait(PAUSE_MS).await;
     }
 }
 
@@ -59,7 +60,7 @@ async fn contend(world: &World, lease: i64) -> Option<()> {
         if ask(world, Verb::Lock, lease).await? {
             world.record().hold(lease, renewed + SAFE);
         }
-        world.wait(TTL_MS / 2).await;
+        world.wait(PAUSE_MS).await;
     }
     if world.below(2) == 0 {
         world.record().release(lease);

@@ -107,7 +107,8 @@ fn a_lease_that_starts_anew_at_each_leader_is_found() {
 
 #[test]
 fn a_leader_that_ends_sessions_is_found() {
-    is_found("lost-sessions", &["holders"]);
+    // Only these trials have holders.
+    is_found_among((1..MISTAKE_SEEDS).step_by(3), "lost-sessions", &["holders"]);
 }
 
 #[test]
