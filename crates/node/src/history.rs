@@ -20,6 +20,7 @@ use dui_managers::state::View;
 use futures_core::Stream;
 
 use crate::clock;
+use crate::sleepers::{Prefixes, Sleepers, Topic};
 use crate::timeline::Timeline;
 
 /// An event with its sequence number. Clients of Server-Sent Events use this number to resume after
@@ -81,6 +82,8 @@ struct Ring {
     /// Whether there will be no more events.
     closed: bool,
     waiting: HashMap<u64, Waiting>,
+    /// Their positions are set only when they wake.
+    sleepers: Sleepers<Waiting>,
     readers: u64,
 }
 
@@ -90,6 +93,13 @@ struct Waiting {
     waker: Waker,
     wants: Wants,
     position: Arc<AtomicU64>,
+}
+
+impl Waiting {
+    fn wake_at(self, position: u64) {
+        self.position.store(position, Relaxed);
+        self.waker.wake();
+    }
 }
 
 impl History {
@@ -124,6 +134,9 @@ impl History {
     pub(crate) fn close(&self) {
         let mut ring = self.lock();
         ring.closed = true;
+        for sleeper in ring.sleepers.take_all() {
+            sleeper.wake_at(ring.newest);
+        }
         for (_, waiting) in ring.waiting.drain() {
             waiting.waker.wake();
         }
@@ -142,6 +155,7 @@ impl History {
         EventStream {
             reader: ring.readers,
             wants: |_| true,
+            prefixes: None,
             position: Arc::new(after.unwrap_or(ring.newest).into()),
             history: self.clone(),
         }
@@ -187,6 +201,16 @@ impl Ring {
     /// readers skip this event: their position is advanced without a wake-up.
     fn tell(&mut self, event: &NodeEvent) {
         let newest = self.newest;
+        let woken = match event {
+            NodeEvent::Core(Event::SharedChanged { entry, .. }) => {
+                self.sleepers.take(Topic::Key, entry.key().as_bytes())
+            }
+            NodeEvent::Core(Event::User(event)) => {
+                self.sleepers.take(Topic::UserEvent, event.name.as_bytes())
+            }
+            _ => self.sleepers.take_all(),
+        };
+        woken.into_iter().for_each(|it| it.wake_at(newest - 1));
         self.waiting.retain(|_, waiting| {
             let wanted = (waiting.wants)(event);
             if wanted {
@@ -232,6 +256,7 @@ pub struct EventStream {
     history: Arc<History>,
     reader: u64,
     wants: Wants,
+    prefixes: Option<Prefixes>,
     /// The sequence number of the last event that was read. This number changes only while the
     /// history is locked.
     position: Arc<AtomicU64>,
@@ -241,7 +266,19 @@ impl EventStream {
     /// Returns the sequence number of the last event that was read. The next event has a higher
     /// number.
     pub fn position(&self) -> u64 {
-        self.position.load(Relaxed)
+        let mut ring = self.history.lock();
+        match ring.sleepers.get(self.reader) {
+            Some(_) => ring.newest,
+            None => self.position.load(Relaxed),
+        }
+    }
+
+    /// While the reader waits, it skips the keys and the names of user events that begin otherwise.
+    /// A reader that is behind still gets all events.
+    #[doc(hidden)]
+    pub fn woken_by(mut self, key: Option<&str>, name: Option<&str>) -> Self {
+        self.prefixes = Some([key, name].map(|it| it.map(Into::into)));
+        self
     }
 
     /// Returns the next event. After the stream has ended, this function never returns.
@@ -258,7 +295,11 @@ impl Stream for EventStream {
 
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Sequenced>> {
         let mut ring = self.history.lock();
-        while let Some(event) = ring.after(self.position()) {
+        if let Some(sleeper) = ring.sleepers.get(self.reader) {
+            sleeper.waker.clone_from(context.waker());
+            return Poll::Pending;
+        }
+        while let Some(event) = ring.after(self.position.load(Relaxed)) {
             self.position.store(event.sequence, Relaxed);
             if (self.wants)(&event.event) {
                 return Poll::Ready(Some(event));
@@ -272,14 +313,19 @@ impl Stream for EventStream {
             wants: self.wants,
             position: self.position.clone(),
         };
-        ring.waiting.insert(self.reader, waiting);
+        match self.prefixes.clone() {
+            Some(prefixes) => ring.sleepers.add(self.reader, prefixes, waiting),
+            None => _ = ring.waiting.insert(self.reader, waiting),
+        }
         Poll::Pending
     }
 }
 
 impl Drop for EventStream {
     fn drop(&mut self) {
-        self.history.lock().waiting.remove(&self.reader);
+        let mut ring = self.history.lock();
+        ring.waiting.remove(&self.reader);
+        ring.sleepers.remove(self.reader);
     }
 }
 
@@ -350,11 +396,16 @@ mod tests {
 
     #[test]
     fn events_that_a_reader_does_not_want_neither_wake_it_nor_make_it_late() {
+        sleeps_until_the_end(|it| it.subscribe_to(|event| *event == NodeEvent::Leaving));
+        sleeps_until_the_end(|it| it.subscribe(None).woken_by(Some(""), Some("other")));
+    }
+
+    fn sleeps_until_the_end(subscribe: fn(&Arc<History>) -> EventStream) {
         let history = history(0);
         let alarm = Arc::new(Alarm::default());
         let waker = Waker::from(alarm.clone());
         let mut context = Context::from_waker(&waker);
-        let mut reader = history.subscribe_to(|event| *event == NodeEvent::Leaving);
+        let mut reader = subscribe(&history);
         let mut next = || Pin::new(&mut reader).poll_next(&mut context);
         assert_eq!(next(), Poll::Pending);
         for _ in 0..EVENTS_MAX + 10 {

@@ -46,6 +46,7 @@ mod resolve;
 mod rpc;
 pub mod service;
 mod shared;
+mod sleepers;
 mod storage;
 mod streams;
 mod timeline;

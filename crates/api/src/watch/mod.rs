@@ -157,6 +157,10 @@ pub(crate) async fn watch(
     let run = this.member.run;
     let start = Start::new(seen, run);
     let events = ask(app.handle().subscribe(start.after(&filter))).await?;
+    let name = filter
+        .events
+        .then(|| filter.name.as_deref().unwrap_or_default());
+    let events = events.woken_by(filter.shared.as_deref(), name);
     let leader = match start {
         Start::After { leader, .. } => LeaderFeed::resumed(leader),
         Start::Fresh | Start::Elsewhere => LeaderFeed::fresh(),
