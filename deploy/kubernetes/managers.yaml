@@ -49,6 +49,18 @@ spec:
               app.kubernetes.io/name: dui
               app.kubernetes.io/instance: dui
               app.kubernetes.io/component: manager
+      # And a different zone. As a second constraint, it would void the first on hosts without a zone.
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: topology.kubernetes.io/zone
+                labelSelector:
+                  matchLabels:
+                    app.kubernetes.io/name: dui
+                    app.kubernetes.io/instance: dui
+                    app.kubernetes.io/component: manager
       containers:
         - name: dui
           image: dui:0.2.0
@@ -63,6 +75,11 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
+            # Empty, and so unset, unless Kubernetes copies this label from the host to the pod.
+            - name: DUI_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
             - name: DUI_BIND
               value: auto
             - name: DUI_CLUSTER

@@ -59,6 +59,11 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
+            # Empty, and so unset, unless Kubernetes copies this label from the host to the pod.
+            - name: DUI_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
             - name: DUI_BIND
               value: auto
             - name: DUI_CLUSTER

@@ -160,6 +160,19 @@ class Chart(unittest.TestCase):
         given = settings(pod(found, "StatefulSet", "dui-manager"))
         self.assertEqual((given["DUI_EPHEMERAL"], given.get("DUI_DATA_DIR")), ("true", None))
 
+    def test_managers_prefer_different_zones_and_each_node_is_told_its_own(self) -> None:
+        label = "topology.kubernetes.io/zone"
+        from_label = {"valueFrom": {"fieldRef": {"fieldPath": f"metadata.labels['{label}']"}}}
+        for given, source in (None, from_label), ({"DUI_ZONE": ""}, {"value": ""}):
+            found = objects(settings=given)
+            manager = pod(found, "StatefulSet", "dui-manager")
+            for spec in manager, pod(found, "Deployment", "dui-worker"):
+                zones = [one for one in spec["containers"][0]["env"] if one["name"] == "DUI_ZONE"]
+                self.assertEqual(zones, [{"name": "DUI_ZONE", **source}])
+            [rule] = manager["affinity"]["podAntiAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"]
+            selector = found["StatefulSet", "dui-manager"]["spec"]["selector"]
+            self.assertEqual(rule["podAffinityTerm"], {"topologyKey": label, "labelSelector": selector})
+
     def test_nodes_that_are_not_ready_can_be_found(self):
         service = objects()["Service", "dui-nodes"]["spec"]
         self.assertTrue(service["publishNotReadyAddresses"])

@@ -114,7 +114,7 @@ class Kubelet(stops.Site):
         spec = self.specs[place]
         [container], [secrets] = spec["containers"], spec["volumes"]
         ip = f"{self.subnet}.{next(self.numbers)}"
-        fields = {"metadata.name": place, "status.podIP": ip}
+        fields = {"metadata.name": place, "status.podIP": ip, "metadata.labels['topology.kubernetes.io/zone']": ""}
         settings = {one["name"]: one["value"] if "value" in one else fields[one["valueFrom"]["fieldRef"]["fieldPath"]]
                     for one in container["env"]}
         flags = ["--network", self.network, "--network-alias", settings["DUI_DISCOVERY"].removeprefix("dns:"),

@@ -4,7 +4,7 @@
 //! changes, keeps heartbeats silent, and repairs entries that somebody else has written or that have
 //! expired.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use dui_core::{Change, Entry, EntryKey, Event, Member, Mono, NodeId, Now};
 
@@ -53,6 +53,12 @@ impl Agent {
             renews: false,
             news: VecDeque::new(),
         }
+    }
+
+    #[doc(hidden)]
+    pub fn in_zone(mut self, zone: &str) -> Self {
+        (self.owner.zone, self.catalog.zone) = (zone.into(), zone.into());
+        self
     }
 
     /// The instances of all nodes.
@@ -148,6 +154,12 @@ impl Agent {
         own.map(|it| (self.me, it))
             .chain(std::mem::take(&mut self.news))
             .collect()
+    }
+
+    /// The services that have changed, in lower case. `None` stands for all.
+    #[doc(hidden)]
+    pub fn take_touched(&mut self) -> Option<BTreeSet<String>> {
+        self.catalog.touched.replace(BTreeSet::new())
     }
 
     /// When [`Self::tick`] is due.

@@ -16,6 +16,8 @@ use crate::record::{CheckResult, Instance, Slot, Status};
 
 const GRACE: Duration = Duration::from_secs(30);
 
+const TOUCHED_MAX: usize = 1_024;
+
 type Place = (NodeId, Slot);
 
 /// A member, as the catalog shows it.
@@ -186,6 +188,10 @@ pub struct Catalog {
     /// By name, in lower case.
     services: BTreeMap<String, Service>,
     version: u64,
+    /// The services that have changed since this was taken. `None` stands for all.
+    pub(crate) touched: Option<BTreeSet<String>>,
+    /// That of this node, or empty.
+    pub(crate) zone: String,
 }
 
 impl Catalog {
@@ -223,6 +229,15 @@ impl Catalog {
         let mut listed: Vec<Listed> = listed.collect();
         vouch(&mut listed);
         listed
+    }
+
+    /// Keeps those instances of one service that are in this node's zone, if one of them is healthy.
+    #[doc(hidden)]
+    pub fn prefer_near(&self, all: &mut Vec<Listed>) {
+        let is_near = |it: &Listed| !self.zone.is_empty() && it.instance.zone == self.zone;
+        if all.iter().any(|it| is_near(it) && it.is_healthy()) {
+            all.retain(is_near);
+        }
     }
 
     /// All nodes, sorted by id.
@@ -292,6 +307,7 @@ impl Catalog {
     pub(crate) fn clear(&mut self) {
         *self = Self {
             version: self.version + 1,
+            zone: self.zone.clone(),
             ..Self::default()
         };
     }
@@ -374,6 +390,8 @@ impl Catalog {
     // --- helpers ---
 
     fn touch(&mut self, name: &str) -> &mut Service {
+        self.touched
+            .take_if(|all| all.insert(name.to_ascii_lowercase()) && all.len() > TOUCHED_MAX);
         let service = self.services.entry(name.to_ascii_lowercase()).or_default();
         service.version = self.version;
         service

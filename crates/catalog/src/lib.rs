@@ -29,6 +29,6 @@ pub use check::{Check, Probe, Target};
 pub use definition::{Definition, Invalid};
 pub use duration::parse_duration;
 pub use news::News;
-pub use owner::{Origin, Owner, Refused, Registered, Saved, Serial};
+pub use owner::{Amendments, Origin, Owner, Refused, Registered, Saved, Serial};
 pub use record::{CheckResult, ENTRY_LIFE, Instance, PREFIX, Status, TaggedAddress};
 pub use targets::{Forbidden, Subnet, Targets};

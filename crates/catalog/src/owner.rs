@@ -19,8 +19,8 @@ use crate::news::{self, News, verdict};
 use crate::record::{Instance, Slot, Status};
 use own::Own;
 pub use own::{Origin, Registered, Serial};
-pub use saved::Saved;
 use saved::SavedInstance;
+pub use saved::{Amendments, Saved};
 
 const INSTANCES_MAX: Slot = 1_000;
 /// Checks other than TTLs. Each can keep a socket or a process open.
@@ -75,6 +75,7 @@ pub struct Owner {
     /// The ids that were registered or removed since [`Self::take_redefined`].
     redefined: BTreeSet<String>,
     edition: u64,
+    pub(crate) zone: String,
     pub(crate) news: VecDeque<News>,
     /// The wall clock at the time zero, and at the latest registration.
     epoch_ms: u64,
@@ -188,6 +189,7 @@ impl Owner {
             created_ms: own.times.0,
             modified_ms: own.times.1,
             enable_tag_override: it.enable_tag_override,
+            zone: self.zone.clone(),
         })
     }
 

@@ -110,6 +110,9 @@ pub struct Instance {
     #[prost(bool, tag = "16")]
     #[doc(hidden)]
     pub enable_tag_override: bool,
+    /// That of its node, or empty.
+    #[prost(string, tag = "17")]
+    pub(crate) zone: String,
 }
 
 /// A further address of an instance. It is only shown, so it can be any text.

@@ -169,6 +169,7 @@ impl Server {
     pub async fn shutdown(mut self) -> Result<(), Error> {
         self.http.drain().await;
         self.backups.abort_all();
+        _ = timeout(LAST_WRITE, self.services().save_whole()).await;
         let both = async { tokio::join!(leave(&self.handle), self.http.finish_requests()).0 };
         let left = timeout(self.leave_timeout + LEAVE_MARGIN, both).await;
         let stop = async {

@@ -54,6 +54,9 @@ fn boxed(config: Config) -> BoxFuture<'static, Result<Server, String>> {
 async fn start(mut config: Config) -> Result<Server, String> {
     tokio::runtime::Handle::try_current().map_err(|_| StartError::NoRuntime.to_string())?;
     config.check().map_err(|problems| problems.join("\n"))?;
+    if let Some(zone) = config.zone.clone() {
+        config.node.tags.entry("zone".into()).or_insert(zone);
+    }
     let host = http::Host::find(&mut config).await?;
     let (key_file, keys) = Rotation::<Keyring>::open(config.key_file.clone()).await?;
     let (managers_key_file, managers_keys) =
@@ -78,6 +81,13 @@ async fn start(mut config: Config) -> Result<Server, String> {
     ports.push(("peer", launch.peer_address()));
     (config.program.on_name)(launch.member().name.as_str());
     tune(&handle, &config);
+    if let Some(zone) = &config.zone {
+        // A leader without the API would hand over again.
+        handle.set_zone(
+            zone.clone(),
+            cfg!(feature = "http") && config.leader_zone == config.zone,
+        );
+    }
     let mut reloader = Reloader::new(handle.clone());
     key_file.follow(&handle, &mut reloader);
     managers_key_file.follow(&handle, &mut reloader);

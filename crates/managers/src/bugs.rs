@@ -42,6 +42,8 @@ pub(crate) enum Bug {
     RaisesOnlyItsToken,
     /// A manager that was removed from the voters believes its log, which lacks the removal.
     FormerVoterTrustsLog,
+    /// A leader leaves the votes in the zones whose managers came first.
+    IgnoresZones,
 }
 
 /// The deliberate mistake that a test has switched on, if any. Outside of tests, there is

@@ -25,3 +25,5 @@ pub mod state;
 pub mod status;
 pub mod version;
 pub mod voters;
+#[doc(hidden)]
+pub mod zones;

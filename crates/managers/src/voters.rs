@@ -173,7 +173,7 @@ impl Situation<'_> {
     }
 
     /// The managers that do not vote, but could become voters. Learners are included.
-    fn stand_bys(&self) -> impl Iterator<Item = (NodeId, ManagerKind)> {
+    pub(crate) fn stand_bys(&self) -> impl Iterator<Item = (NodeId, ManagerKind)> {
         let others = self.managers.iter().filter(|(id, manager)| {
             manager.willing && self.may_vote(**id) && !self.voters.contains(id)
         });

@@ -455,6 +455,7 @@ impl Launch {
             tokio::spawn(own_tags::keep(node(), options.tags.clone()));
             if options.role == Role::Manager {
                 tokio::spawn(seek_heirs(node(), self.member.id));
+                tokio::spawn(crate::managers::zones::survey(node(), self.member.id));
                 tokio::spawn(service::roster::herald(node(), self.member.id));
             }
             tokio::spawn(managers_keys::tell(node()));

@@ -11,7 +11,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use dui_catalog::dns::{Endpoint, Finding, QUERY_BYTES_MAX, Request, Subject, Transport, Zones};
+use dui_catalog::dns::{
+    Endpoint, Finding, Pools, QUERY_BYTES_MAX, Request, Subject, Transport, Zones,
+};
 use dui_node::service::{self, Service};
 use dui_node::{Admission, Bounds};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -155,6 +157,7 @@ impl Dns {
             open_elections: Arc::new(Semaphore::new(ELECTIONS_MAX)),
             udp,
             random: RandomState::new(),
+            pools: Mutex::default(),
         });
         let serve = move || {
             runtime.spawn(server.clone().serve_udp(self.rate));
@@ -177,6 +180,7 @@ struct Server {
     open_elections: Arc<Semaphore>,
     udp: Udp,
     random: RandomState,
+    pools: Mutex<Pools>,
 }
 
 impl Server {
@@ -254,13 +258,18 @@ impl Server {
     }
 
     async fn answer(&self, request: &Request) -> Option<Vec<u8>> {
+        let seed = self.random.hash_one(Instant::now());
         let finding = match request.subject() {
             Subject::Leader(name) => Box::pin(self.leader(name)).await,
-            subject => self.find(subject),
+            Subject::Server => self.find(&Subject::Server),
+            _ => {
+                let mut pools = self.pools.lock().unwrap_or_else(PoisonError::into_inner);
+                self.services
+                    .read(|it| request.find(it, &mut pools, seed))
+                    .unwrap_or(Finding::Failed)
+            }
         };
-        request.answer_with(finding, self.random.hash_one(Instant::now()), &|it| {
-            self.find(it)
-        })
+        request.answer_with(finding, seed, &|it| self.find(it))
     }
 
     fn find(&self, subject: &Subject) -> Finding {

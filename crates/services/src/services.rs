@@ -114,6 +114,21 @@ impl Services {
         Ok(())
     }
 
+    /// Waits until a service no longer has the version `seen`. Other services do not wake it.
+    #[doc(hidden)]
+    pub async fn wait_for_service(&self, name: &str, seen: u64) -> Result<(), Error> {
+        loop {
+            let mut next = self.state.next_change(name);
+            if self.read(|it| it.version_of(name))? != seen {
+                return Ok(());
+            }
+            tokio::select! {
+                _ = next.changed() => {}
+                () = self.state.stopped() => {}
+            }
+        }
+    }
+
     // --- the instances of this node ---
 
     /// Reads the instances of this node, and the node as the catalog shows it.
@@ -193,6 +208,16 @@ impl Services {
             .input(|agent, now| agent.owner.configure(now.mono, instances));
         for (id, reason) in refused {
             tracing::error!(target: "dui", event = "instance_refused", id, %reason);
+        }
+    }
+
+    /// Call this before the node leaves. An older release can then read all registrations.
+    #[doc(hidden)]
+    pub async fn save_whole(&self) {
+        self.state.saves_whole.store(true, Relaxed);
+        // The node has logged an error, and the amendments are still valid.
+        if self.state.is_amended.load(Relaxed) {
+            _ = self.stored().await;
         }
     }
 

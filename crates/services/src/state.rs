@@ -1,8 +1,8 @@
 //! State: the agent of a node, as its tasks and its handles share it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -71,10 +71,15 @@ pub(crate) struct State {
     pub(crate) stage: watch::Sender<Stage>,
     /// The version of the catalog.
     pub(crate) version: watch::Sender<u64>,
+    /// The services for which readers wait. A change drops the sender.
+    awaited: Mutex<HashMap<String, watch::Sender<()>>>,
     /// Tells the follower that timers or checks may have changed.
     pub(crate) changed: Notify,
     pub(crate) publishing: Job,
     pub(crate) saving: Job,
+    /// Whether the node is about to stop, and so saves no amendments.
+    pub(crate) saves_whole: AtomicBool,
+    pub(crate) is_amended: AtomicBool,
     /// How many writes the last round of `publishing` could not make.
     pub(crate) unpublished: AtomicUsize,
 }
@@ -88,19 +93,22 @@ impl State {
         run_command: Option<RunCommand>,
     ) -> Self {
         Self {
+            agent: Mutex::new(Agent::new(me).in_zone(node.zone())),
             node,
             me,
             datacenter,
-            agent: Mutex::new(Agent::new(me)),
             run_command,
             targets,
             addresses: Mutex::default(),
             began: Instant::now(),
             stage: watch::Sender::new(Stage::Starting),
             version: watch::Sender::new(0),
+            awaited: Mutex::default(),
             changed: Notify::new(),
             publishing: Job::default(),
             saving: Job::default(),
+            saves_whole: false.into(),
+            is_amended: false.into(),
             unpublished: AtomicUsize::new(0),
         }
     }
@@ -144,10 +152,31 @@ impl State {
                 news::note(&self.node, owner, it);
             }
         }
+        match agent.take_touched() {
+            Some(names) => names.iter().for_each(|it| _ = self.awaited().remove(it)),
+            None => self.awaited().clear(),
+        }
         let version = agent.catalog().version();
         self.version
             .send_if_modified(|known| std::mem::replace(known, version) != version);
         result
+    }
+
+    /// Closes at the next change of a service.
+    pub(crate) fn next_change(&self, name: &str) -> watch::Receiver<()> {
+        let mut all = self.awaited();
+        if all.len() == all.capacity() {
+            all.retain(|_, it| !it.is_closed());
+            let left = all.len();
+            all.reserve(left);
+        }
+        all.entry(name.to_ascii_lowercase())
+            .or_default()
+            .subscribe()
+    }
+
+    fn awaited(&self) -> MutexGuard<'_, HashMap<String, watch::Sender<()>>> {
+        self.awaited.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Resolves when the node has left or stopped.

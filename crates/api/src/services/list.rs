@@ -7,7 +7,7 @@ use std::time::Duration;
 use axum::response::Response;
 use dui_client::{Code, Instance, InstanceCheck, InstanceList, Problem, parse_duration};
 use dui_node::Buffer;
-use dui_services::catalog::Listed;
+use dui_services::catalog::{Catalog, Listed};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -29,6 +29,9 @@ pub(crate) struct ListQuery {
     /// Only the instances that should get requests.
     #[param(value_type = Option<bool>)]
     healthy: Option<String>,
+    /// Of each service only the instances in this node's zone, if one of them is healthy.
+    #[param(value_type = Option<bool>)]
+    near: Option<String>,
     /// The `index` of an earlier answer, from any node. The node answers when its own differs.
     #[param(format = "uint64")]
     index: Option<u64>,
@@ -76,6 +79,7 @@ pub(crate) async fn named(
 
 async fn list(reader: &Reader, name: Option<&str>, query: ListQuery) -> Result<Response, Refusal> {
     let only_healthy = switch("healthy", query.healthy.as_deref())?;
+    let is_near = switch("near", query.near.as_deref())?;
     let wait = query.wait.as_deref().map_or(Some(WAIT), parse_duration);
     let wait = wait.filter(|wait| *wait <= WAIT_MAX).ok_or_else(|| {
         Refusal::new(
@@ -94,6 +98,9 @@ async fn list(reader: &Reader, name: Option<&str>, query: ListQuery) -> Result<R
         let mut all = reader.instances(catalog, name, |it| {
             query.tag.as_ref().is_none_or(|tag| it.has_tag(tag))
         });
+        if is_near {
+            all = near(catalog, &all);
+        }
         all.retain(|it| !only_healthy || it.is_healthy());
         *next.lock().unwrap_or_else(PoisonError::into_inner) = paging.cut(&mut all, key);
         all
@@ -117,6 +124,18 @@ async fn list(reader: &Reader, name: Option<&str>, query: ListQuery) -> Result<R
     json.push(&instances);
     json.push(format!(r#","index":{index}{cursor}}}"#).as_bytes());
     Ok(json_response(json))
+}
+
+fn near(catalog: &Catalog, all: &[Listed]) -> Vec<Listed> {
+    let services =
+        all.chunk_by(|one, next| one.instance.name.eq_ignore_ascii_case(&next.instance.name));
+    services
+        .map(Vec::from)
+        .flat_map(|mut it| {
+            catalog.prefer_near(&mut it);
+            it
+        })
+        .collect()
 }
 
 /// One instance, as Prometheus' HTTP discovery reads it.

@@ -129,7 +129,10 @@ impl Reader {
                 if let Some(rest) = rest {
                     sleep(rest).await;
                 }
-                services.wait(|catalog| version(catalog) != seen).await
+                match name {
+                    Some(name) => services.wait_for_service(name, seen).await,
+                    None => services.wait(|it| it.version() != seen).await,
+                }
             };
             match self.wait(changed, end).await? {
                 Some(changed) => changed?,

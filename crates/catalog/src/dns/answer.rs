@@ -75,30 +75,19 @@ impl Answer<'_> {
         }
     }
 
-    /// The endpoints that have a record of the type in the query, each record once.
-    fn select(&self, mut all: Vec<Endpoint>) -> Vec<Endpoint> {
+    fn select(&self, all: Vec<Endpoint>) -> Vec<Endpoint> {
         let kind = self.query.query_type;
-        let mut count_max = self
-            .zones
-            .records_max
-            .map_or(usize::MAX, |it| it.get().into());
-        if kind == RecordType::SRV {
-            all.retain(|it| it.service.is_some());
-        } else if all.iter().all(Endpoint::is_named) {
-            // A name can have only one CNAME, and nothing beside it.
-            count_max = 1;
-        } else {
-            all.retain(|it| match it.host {
-                Host::Address(IpAddr::V4(_)) => matches!(kind, RecordType::A | RecordType::ANY),
-                Host::Address(IpAddr::V6(_)) => matches!(kind, RecordType::AAAA | RecordType::ANY),
-                Host::Name(_) => false,
-            });
-            all.iter_mut().for_each(|it| it.service = None);
-        }
-        all.sort_unstable();
-        all.dedup();
-        shuffle(&mut all, self.seed);
-        all.truncate(count_max);
+        let mut all = eligible(all, kind);
+        // A name can have only one CNAME, and nothing beside it.
+        let count = match kind != RecordType::SRV && all.iter().all(Endpoint::is_named) {
+            true => 1,
+            false => self
+                .zones
+                .records_max
+                .map_or(usize::MAX, |it| it.get().into()),
+        };
+        draw(&mut all, count, self.seed);
+        all.truncate(count);
         all
     }
 
@@ -194,12 +183,33 @@ fn add_address(packet: &mut Packet<'_>, name: Name, ip: IpAddr) -> bool {
     )
 }
 
-fn shuffle<T>(all: &mut [T], mut seed: u64) {
-    for last in (1..all.len()).rev() {
+/// The endpoints that have a record of this type, each record once.
+pub(super) fn eligible(mut all: Vec<Endpoint>, kind: RecordType) -> Vec<Endpoint> {
+    if kind == RecordType::SRV {
+        all.retain(|it| it.service.is_some());
+    } else if !all.iter().all(Endpoint::is_named) {
+        all.retain(|it| match it.host {
+            Host::Address(IpAddr::V4(_)) => matches!(kind, RecordType::A | RecordType::ANY),
+            Host::Address(IpAddr::V6(_)) => matches!(kind, RecordType::AAAA | RecordType::ANY),
+            Host::Name(_) => false,
+        });
+        all.iter_mut().for_each(|it| it.service = None);
+    }
+    all.sort_unstable();
+    all.dedup();
+    all
+}
+
+/// Moves up to `count` items to the front, at random.
+pub(super) fn draw<T>(all: &mut [T], count: usize, mut seed: u64) -> &[T] {
+    let count = count.min(all.len());
+    for next in 0..count {
         // One step of Knuth's linear congruential generator, whose high bits are good.
         seed = seed
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1_442_695_040_888_963_407);
-        all.swap(last, (seed >> 33) as usize % (last + 1));
+        let left = (all.len() - next) as u64;
+        all.swap(next, next + (((seed >> 32) * left) >> 32) as usize);
     }
+    &all[..count]
 }

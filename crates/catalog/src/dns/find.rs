@@ -9,8 +9,11 @@ impl Subject {
     pub fn find(&self, catalog: &Catalog) -> Finding {
         match self {
             Self::Zone | Self::Branch => Finding::Endpoints(Vec::new()),
-            Self::Service(name, None) => service(catalog, name),
-            Self::Service(name, Some(tag)) => service(catalog, &format!("{tag}.{name}")),
+            Self::Service(..) | Self::Near(_) => self
+                .of_service()
+                .map_or(Finding::Nothing, |(full, is_near)| {
+                    service(catalog, &full, is_near)
+                }),
             Self::Node(name) => {
                 let up = catalog.named(name).filter(|it| it.presence == Presence::Up);
                 finding(up.map(|it| Endpoint::at(it.address.ip())).collect(), || {
@@ -22,22 +25,41 @@ impl Subject {
             Self::Leader(_) | Self::Server | Self::Unknown => Finding::Nothing,
         }
     }
+
+    /// The tag and the name of a service, and whether near instances are preferred.
+    pub(super) fn of_service(&self) -> Option<(String, bool)> {
+        match self {
+            Self::Service(name, None) => Some((name.clone(), false)),
+            Self::Service(name, Some(tag)) => Some((format!("{tag}.{name}"), false)),
+            Self::Near(full) => Some((full.clone(), true)),
+            _ => None,
+        }
+    }
 }
 
 /// Both a tag and a name can have dots. The longest name of a service wins, because it takes a right
 /// to register a name, but anybody can choose a tag.
-fn service(catalog: &Catalog, full: &str) -> Finding {
-    let tagged = || {
-        full.match_indices('.')
-            .map(|(at, _)| (&full[..at], &full[at + 1..]))
-    };
-    let all = match tagged().find(|(_, name)| catalog.has(name)) {
-        Some((tag, name)) if !catalog.has(full) => catalog.look_up(name, |it| it.has_tag(tag)),
-        _ => catalog.look_up(full, |_| true),
-    };
+pub(super) fn service_in<'a>(catalog: &Catalog, full: &'a str) -> (&'a str, Option<&'a str>) {
+    match tagged(full).find(|(_, name)| catalog.has(name)) {
+        Some((tag, name)) if !catalog.has(full) => (name, Some(tag)),
+        _ => (full, None),
+    }
+}
+
+fn tagged(full: &str) -> impl Iterator<Item = (&str, &str)> {
+    full.match_indices('.')
+        .map(|(at, _)| (&full[..at], &full[at + 1..]))
+}
+
+fn service(catalog: &Catalog, full: &str, is_near: bool) -> Finding {
+    let (name, tag) = service_in(catalog, full);
+    let mut all = catalog.look_up(name, |it| tag.is_none_or(|tag| it.has_tag(tag)));
+    if is_near {
+        catalog.prefer_near(&mut all);
+    }
     let healthy = all.iter().filter(|it| it.is_healthy());
     finding(healthy.map(Endpoint::of).collect(), || {
-        let by_tag = tagged().map(|(tag, name)| {
+        let by_tag = tagged(full).map(|(tag, name)| {
             catalog.look_up(name, |it| it.tags.iter().any(|own| is_below(own, tag)))
         });
         let by_name = catalog.names().filter(|name| is_below(name, full));

@@ -8,6 +8,7 @@
 mod answer;
 mod endpoint;
 mod find;
+mod pools;
 mod reply;
 mod subject;
 
@@ -16,10 +17,15 @@ use hickory_proto::rr::{DNSClass, RecordType};
 use hickory_proto::serialize::binary::BinDecodable;
 
 pub use endpoint::{Endpoint, Finding};
+pub use pools::Pools;
 pub use reply::QUERY_BYTES_MAX;
 use reply::Reply;
 pub use subject::{Subject, Zones};
 
+use crate::catalog::Catalog;
+
+/// An A record with a compressed name.
+const RECORD_BYTES_MIN: u16 = 16;
 const PLAIN_BYTES_MAX: u16 = 512;
 /// HAProxy never asks again by TCP, and accepts this much.
 const EDNS_BYTES_MAX: u16 = 8_192;
@@ -107,6 +113,18 @@ impl Request {
     /// What the query asks for.
     pub fn subject(&self) -> &Subject {
         &self.subject
+    }
+
+    /// What the catalog has. Of a large service, that is only a few more endpoints than can fit.
+    #[doc(hidden)]
+    pub fn find(&self, catalog: &Catalog, pools: &mut Pools, seed: u64) -> Finding {
+        let count = self.reply.bytes_max / RECORD_BYTES_MIN + 1;
+        pools.draw(
+            catalog,
+            (&self.subject, self.query.query_type),
+            count.into(),
+            seed.rotate_left(32),
+        )
     }
 
     /// Encodes the answer. `seed` decides the order of the records, and so which of them fit.

@@ -51,6 +51,9 @@ pub enum Subject {
     Leader(String),
     /// Nothing.
     Unknown,
+    /// A service, after a tag if there is one, preferably in the zone of the server's node.
+    #[doc(hidden)]
+    Near(String),
 }
 
 /// The zone of a name, and its subject. `None` for a name of somebody else.
@@ -69,7 +72,7 @@ pub(super) fn of(name: &Name, datacenter: &str) -> Option<(&'static str, Subject
     let subject = match inner.map_or(labels, |(_, inner)| inner) {
         [] if labels.is_empty() => Subject::Zone,
         [SERVER] => Subject::Server,
-        [] | ["service" | "node" | "addr" | "leader"] => Subject::Branch,
+        [] | ["service" | "near" | "node" | "addr" | "leader"] => Subject::Branch,
         [protocol, "service"] | [protocol] if protocol.starts_with('_') => Subject::Branch,
         [name, tag, "service"] | [name, tag] if name.starts_with('_') && tag.starts_with('_') => {
             let tag = Some(&tag[1..]).filter(|tag| !matches!(*tag, "tcp" | "udp"));
@@ -78,6 +81,7 @@ pub(super) fn of(name: &Name, datacenter: &str) -> Option<(&'static str, Subject
         [tag @ .., name, "service"] => {
             Subject::Service((*name).into(), (!tag.is_empty()).then(|| tag.join(".")))
         }
+        [name @ .., "near"] => Subject::Near(name.join(".")),
         [name @ .., "node"] => Subject::Node(name.join(".")),
         [name @ .., "leader"] => Subject::Leader(name.join(".")),
         [hex, "addr"] => address(hex).map_or(Subject::Unknown, Subject::Address),

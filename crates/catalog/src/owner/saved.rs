@@ -24,3 +24,43 @@ pub(super) struct SavedInstance {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) times: Option<Times>,
 }
+
+/// How the registrations differ from earlier ones.
+#[doc(hidden)]
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Amendments {
+    instances: BTreeMap<Slot, Option<SavedInstance>>,
+    maintenance: Option<String>,
+}
+
+/// With 1,000 instances, fewer amendments or more would write more bytes on average.
+const AMENDMENTS_MAX: usize = 40;
+/// So few instances are quick to save whole.
+const FEW: usize = 64;
+
+#[doc(hidden)]
+impl Saved {
+    /// `None` if it is better to save all.
+    pub fn since(&self, base: &Self) -> Option<Amendments> {
+        let (new, old) = (&self.instances, &base.instances);
+        let changed = new
+            .keys()
+            .chain(old.keys())
+            .filter(|it| new.get(it) != old.get(it));
+        let instances: BTreeMap<_, _> = changed.map(|it| (*it, new.get(it).cloned())).collect();
+        (old.len() > FEW && instances.len() <= AMENDMENTS_MAX).then(|| Amendments {
+            instances,
+            maintenance: self.maintenance.clone(),
+        })
+    }
+
+    pub fn amend(&mut self, by: Amendments) {
+        self.maintenance = by.maintenance;
+        for (slot, it) in by.instances {
+            match it {
+                Some(it) => self.instances.insert(slot, it),
+                None => self.instances.remove(&slot),
+            };
+        }
+    }
+}

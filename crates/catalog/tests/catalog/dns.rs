@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use dui_catalog::dns::{Endpoint, Finding, Request, Subject, Transport, Zones};
+use dui_catalog::dns::{Endpoint, Finding, Pools, Request, Subject, Transport, Zones};
 use dui_sim::Dice;
 use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::{Name, Record, RecordType};
@@ -33,7 +33,10 @@ fn reply_of(
         _ => subject.find(catalog),
     };
     match Request::decode_for(zones, query, transport) {
-        Ok(request) => request.answer_with(find(request.subject()), seed, &find),
+        Ok(it) if *it.subject() == Subject::Server => {
+            it.answer_with(find(it.subject()), seed, &find)
+        }
+        Ok(it) => it.answer_with(it.find(catalog, &mut Pools::default(), seed), seed, &find),
         Err(refusal) => refusal,
     }
 }
@@ -321,4 +324,32 @@ fn a_leader_has_the_address_that_it_announces() {
         "db1.example."
     );
     assert_eq!(answer("host:4711", RecordType::A), None);
+}
+
+#[test]
+fn a_large_service_gives_each_instance_its_turn_and_none_after_its_removal() {
+    let (mut site, mut pools) = (Site::of(&["ann"]), Pools::default());
+    (1..=200).for_each(|port| site.register(0, json!({"name": "web", "port": port})));
+    let query = query("web.service.dui", RecordType::SRV, None)
+        .to_vec()
+        .unwrap();
+    let request = Request::decode(&query, Transport::Udp).unwrap();
+    for count in [200, 199] {
+        let mut seen = BTreeSet::new();
+        for seed in 0..100 {
+            let Finding::Endpoints(drawn) =
+                request.find(site.agents[0].catalog(), &mut pools, seed)
+            else {
+                panic!("the service exists");
+            };
+            assert_eq!(drawn.len(), 33);
+            seen.extend(drawn);
+        }
+        assert_eq!(seen.len(), count);
+        site.agents[0]
+            .owner
+            .deregister(&format!("web-{count}"))
+            .unwrap();
+        site.pass(1);
+    }
 }

@@ -1,5 +1,6 @@
 //! Managers: `dui managers` shows the managers, or sets which of them may vote.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use dui_client::{Client, LagList, Manager, ManagerList, MemberState, Part};
@@ -51,7 +52,11 @@ pub(crate) async fn managers(args: ManagersArgs) -> Result<(), Failure> {
     }
     // A node of an older release does not know the lag. The other columns are still of use.
     let lags = client.lag().await.unwrap_or_default();
-    Ok(screen.print(&table(&list, &lags, screen.layout()))?)
+    let members = client.members(&[]).await.unwrap_or_default().into_iter();
+    let zones = members
+        .filter_map(|mut it| Some((it.id, it.tags.remove("zone")?)))
+        .collect();
+    Ok(screen.print(&table(&list, &lags, &zones, screen.layout()))?)
 }
 
 /// Says which managers still vote. A new leader votes alone until it has heard from the stand-bys,
@@ -83,8 +88,16 @@ fn report(args: &VoterArgs, manager: &Manager, what: &str) -> Result<(), Failure
     Screen::stdout().answer(args.json, manager, text)
 }
 
-fn table(list: &ManagerList, lags: &LagList, layout: Layout) -> Text {
-    let mut table = Table::new(&["NAME", "ADDRESS", "STATE", "PART", "DISK", "MATCHED", "LAG"]);
+fn table(
+    list: &ManagerList,
+    lags: &LagList,
+    zones: &BTreeMap<String, String>,
+    layout: Layout,
+) -> Text {
+    let has_zones = list.managers.iter().any(|it| zones.contains_key(&it.id));
+    let mut heading = vec!["NAME", "ADDRESS", "STATE", "PART", "DISK", "MATCHED", "LAG"];
+    heading.extend(has_zones.then_some("ZONE"));
+    let mut table = Table::new(&heading);
     let number = |it: Option<u64>| it.map_or("-".into(), |it| it.to_string());
     for manager in &list.managers {
         let durable = match manager.durable {
@@ -93,7 +106,7 @@ fn table(list: &ManagerList, lags: &LagList, layout: Layout) -> Text {
             None => "-",
         };
         let lag = lags.managers.iter().find(|it| it.id == manager.id);
-        table.row(vec![
+        let mut row = vec![
             manager.name.as_str().into(),
             manager.address.as_str().into(),
             manager.state.as_str().into(),
@@ -101,7 +114,9 @@ fn table(list: &ManagerList, lags: &LagList, layout: Layout) -> Text {
             durable.into(),
             number(manager.matched).into(),
             number(lag.and_then(|it| it.lag)).into(),
-        ]);
+        ];
+        row.extend(has_zones.then(|| zones.get(&manager.id).map_or("-", String::as_str).into()));
+        table.row(row);
     }
     let mut text = table.render(layout);
     if list.changing {
@@ -145,7 +160,7 @@ mod tests {
             changing: true,
         };
         assert_eq!(
-            table(&list, &LagList::default(), pipe(80)).as_str(),
+            table(&list, &LagList::default(), &BTreeMap::new(), pipe(80)).as_str(),
             "NAME  ADDRESS         STATE  PART     DISK  MATCHED  LAG\n\
              ann   127.0.0.1:7781  alive  leader   yes   40       -\n\
              bo    127.0.0.1:7781  alive  standby  -     -        -\n\

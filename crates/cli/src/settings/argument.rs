@@ -12,7 +12,7 @@ use dui_node::Tags;
 use super::etcd::{
     BackupInterval, CertificateLife, ClientUrl, MinVersion, ProgressInterval, RequestBytes, TxnOps,
 };
-use super::service::Datacenter;
+use super::service::{Datacenter, Zone};
 use super::value::{
     AdvertiseAddress, Ahead, AlarmClears, BindAddress, Compaction, Discovery, Expected, Life,
     PortNumber, Quota, SharedPort, Size, Tagged, Voters,
@@ -51,7 +51,7 @@ arguments! {
     ClusterName, Level, NodeName, Role => Self, |it| it;
     Ahead, BackupInterval, CertificateLife, Life, ProgressInterval => Duration, |it| it.0;
     AdvertiseAddress, BindAddress => Place, |it| it.0;
-    ClientUrl, Datacenter => String, |it| it.0;
+    ClientUrl, Datacenter, Zone => String, |it| it.0;
     RequestBytes, TxnOps, Voters => usize, |it| it.0;
     Quota, Size => u64, |it| it.0;
     Expected => u32, |it| it.0;

@@ -83,6 +83,18 @@ impl Value for Datacenter {
     }
 }
 
+/// The name of a zone, in lower case.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Zone(pub(crate) String);
+
+impl Value for Zone {
+    const EXPECTED: &'static str = "a name such as eu-west-1a";
+
+    fn parse(text: &str) -> Result<Self, String> {
+        dui::allowed::zone(text).map(Self)
+    }
+}
+
 impl Value for IpAddr {
     const EXPECTED: &'static str = "an IP address";
 

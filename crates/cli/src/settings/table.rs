@@ -15,7 +15,7 @@ use super::argument::Argument;
 use super::etcd::{
     BackupInterval, CertificateLife, ClientUrl, MinVersion, ProgressInterval, RequestBytes, TxnOps,
 };
-use super::service::Datacenter;
+use super::service::{Datacenter, Zone};
 use super::source::{Raw, Sourced};
 use super::value::{
     AdvertiseAddress, Ahead, AlarmClears, BindAddress, Compaction, Discovery, Expected, Life,
@@ -199,6 +199,11 @@ settings! {
     "voters-max" voters_max: Voters = "5", "N" => voters_max,
         "Maximum number of managers that vote. The number must be odd and at most 15. The other \
          managers are stand-bys, which replace lost voters.";
+    "zone" zone: Option<Zone> = "", "NAME" => zone,
+        "Where this node runs, such as a rack or a cloud's zone. The voters spread over the zones, \
+         and lookups can prefer near instances. It also sets the tag `zone`.";
+    "leader-zone" leader_zone: Option<Zone> = "", "NAME" => leader_zone,
+        "The zone in which the leader should be. Use the same name on all managers.";
     "quota-bytes" quota_bytes: Quota = "2GiB", "SIZE" => quota_bytes,
         "Memory limit for the consistent entries and their history. A number without a unit means \
          bytes, and 0 means the default. Above the limit, the cluster refuses all changes except \

@@ -47,3 +47,4 @@ mod terminal;
 mod tls;
 mod tokens;
 mod up;
+mod zones;

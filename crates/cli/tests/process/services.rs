@@ -362,3 +362,58 @@ fn dns_finds_the_leader_of_an_election_also_by_tcp_and_outlives_scraps() {
     resolves(&will, "db.leader.dui", &[]);
     drop(idle);
 }
+
+#[test]
+fn a_node_with_many_instances_saves_only_what_differs_and_loses_none_in_a_crash() {
+    let (cluster, dir) = (Cluster::new("amended"), tempfile::tempdir().unwrap());
+    let start = || cluster.start("ann", &["--data-dir", dir.path().to_str().unwrap()]);
+    let file = |name| std::fs::read(dir.path().join(name)).unwrap();
+    let register = |node: &Node, port: u16| {
+        assert_eq!(
+            http(
+                node,
+                "POST /v1/services",
+                &json!({"name": "web", "port": port}).to_string()
+            )
+            .0,
+            200
+        )
+    };
+    let own = |node: &Node| {
+        let text = eventually("it is ready", || {
+            Some(http(node, "GET /v1/agent/services", "")).filter(|it| it.0 == 200)
+        })
+        .1;
+        Vec::from_iter((1..=70).filter(|it| text.contains(&format!("\"web-{it}\""))))
+    };
+    let ann = start();
+    (1..70).for_each(|port| register(&ann, port));
+    let whole = file("services");
+    register(&ann, 70);
+    succeeds(&ann, "service deregister web-1");
+    assert!(file("services") == whole);
+    let recent = file("services.recent");
+    drop(ann);
+    let mut ann = start();
+    assert_eq!(own(&ann), Vec::from_iter(2..=70));
+    // An older release reads no amendments.
+    for command in ["service deregister web-2", "service register web --port 2"] {
+        succeeds(&ann, command);
+    }
+    let is_amended = || dir.path().join("services.recent").exists();
+    assert!(is_amended());
+    ann.signal(Signal::SIGTERM);
+    ann.ends();
+    assert!(!is_amended());
+    let ann = start();
+    (3..=70).for_each(|it| {
+        assert_eq!(
+            http(&ann, &format!("DELETE /v1/instances/web-{it}"), "").0,
+            200
+        )
+    });
+    drop(ann);
+    // A crash can undo the removal of amendments that are void.
+    std::fs::write(dir.path().join("services.recent"), recent).unwrap();
+    assert_eq!(own(&start()), [2]);
+}

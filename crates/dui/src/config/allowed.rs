@@ -50,6 +50,17 @@ pub fn is_client_url(url: &str) -> bool {
     parts.is_some_and(|(host, port)| is_host(host) && matches!(port.parse(), Ok(1_u16..)))
 }
 
+/// The name of a zone, in lower case. Each value of a label in Kubernetes is one.
+pub fn zone(text: &str) -> Result<String, String> {
+    let fits = |it: char| it.is_ascii_alphanumeric() || matches!(it, '-' | '_' | '.');
+    match (1..=63).contains(&text.len()) && text.chars().all(fits) {
+        true => Ok(text.to_ascii_lowercase()),
+        false => Err(format!(
+            "expected 1 to 63 letters, digits, '-', '_' and '.', got '{text}'"
+        )),
+    }
+}
+
 /// The name of a datacenter, in lower case.
 pub fn datacenter(text: &str) -> Result<String, String> {
     let name = text.to_ascii_lowercase();

@@ -7,6 +7,7 @@ use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use dui_node::core::Role;
 use dui_node::kv::{Level, Limits};
 use dui_node::{Options, PeerPlace, Port};
 use dui_services::RunCommand;
@@ -53,6 +54,8 @@ pub struct Config {
     pub(crate) instances: Vec<Definition>,
     pub(crate) check_subnets: Vec<Subnet>,
     pub(crate) datacenter: String,
+    pub(crate) zone: Option<String>,
+    pub(crate) leader_zone: Option<String>,
     pub(crate) dns_port: Option<u16>,
     pub(crate) dns_bind: IpAddr,
     pub(crate) dns_rate: NonZeroU32,
@@ -95,6 +98,8 @@ impl Default for Config {
             instances: Vec::new(),
             check_subnets: Vec::new(),
             datacenter: "dc1".into(),
+            zone: None,
+            leader_zone: None,
             dns_port: None,
             dns_bind: Ipv4Addr::LOCALHOST.into(),
             dns_rate: NonZeroU32::new(5_000).expect("it is not 0"),
@@ -122,7 +127,10 @@ impl Config {
     /// Finds all values that are wrong, alone or together.
     #[doc(hidden)]
     pub fn check(&self) -> Result<(), Vec<String>> {
-        let problems = self.problems.values().cloned();
+        let lacks_zone =
+            self.leader_zone.is_some() && self.zone.is_none() && self.node.role == Role::Manager;
+        let lacks_zone = lacks_zone.then(|| "a manager with --leader-zone needs --zone too".into());
+        let problems = self.problems.values().cloned().chain(lacks_zone);
         #[cfg(feature = "http")]
         let problems = problems.chain(self.http.conflicts(|| self.is_enrolled()).map(String::from));
         match problems.collect::<Vec<_>>() {

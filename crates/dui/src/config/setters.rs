@@ -132,6 +132,18 @@ impl Config {
         )
     }
 
+    /// Where the node runs, such as a rack or a cloud's zone. The voters spread over the zones.
+    pub fn zone(mut self, name: impl AsRef<str>) -> Self {
+        let set = allowed::zone(name.as_ref()).map(|it| self.zone = Some(it));
+        self.note("zone", set.err())
+    }
+
+    /// The [zone](Self::zone) in which the leader should be.
+    pub fn leader_zone(mut self, name: impl AsRef<str>) -> Self {
+        let set = allowed::zone(name.as_ref()).map(|it| self.leader_zone = Some(it));
+        self.note("leader-zone", set.err())
+    }
+
     /// How long the node serves on, unready, before it leaves. Default 0.
     pub fn drain(mut self, time: Duration) -> Self {
         self.drain = time;

@@ -272,8 +272,7 @@ mod tests {
 
     #[test]
     fn one_principal_can_have_ten_thousand_watches() {
-        // 16,384 is the maximum number of client connections. It applies with `ulimit -n 20000` or
-        // higher.
+        // 16,384 is the maximum number of client connections.
         let limit = watchers_max(16_384);
         let (mut shares, ann) = (Shares::default(), Consumer::Named("ann".into()));
         assert!((0..10_000).all(|_| shares.take(Some(&ann), 1, limit).is_ok()));

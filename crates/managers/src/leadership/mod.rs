@@ -20,12 +20,14 @@ use std::time::Duration;
 use dui_core::{LEADER_NUMBER_MAX, Member, MemberState, NodeId, Role};
 
 use crate::bootstrap::{Bootstrap, Decision};
+use crate::bugs::Bug;
 use crate::ids::{ClusterId, ManagerKind};
 use crate::join::{Join, Observed};
 use crate::rpc::ManagerStatus;
 use crate::state::{Command, Gone, State, VIEW_CHANGES_MAX, ViewMember};
 use crate::status::RaftStatus;
 use crate::voters::{Candidate, Rules, Situation, Step};
+use crate::zones::{Survey, Zones};
 use heir::Heirs;
 use rewind::Rewind;
 pub(crate) use rewind::Rewound;
@@ -130,6 +132,11 @@ pub struct Leadership {
     /// it.
     prepared: bool,
     heirs: Heirs,
+    zones: Zones,
+    /// The latest one, until a check has taken it.
+    pub(crate) survey: Option<Survey>,
+    /// The voters in the zone in which the leader should be.
+    favourites: Heirs,
     pub(crate) rewind: Rewind,
 }
 
@@ -349,6 +356,9 @@ impl Leadership {
         observed: &Observed,
     ) -> Vec<LeaderAction> {
         let raft = facts.raft;
+        if let Some(survey) = self.survey.take() {
+            self.zones.handle(survey, raft);
+        }
         if self.stepping {
             return Vec::new();
         }
@@ -381,7 +391,16 @@ impl Leadership {
         if let Some(heir) = self.heirs.take(observed.now, &situation) {
             return vec![LeaderAction::HandOver(heir)];
         }
-        let step = self.heirs.step(situation.next_step(), &situation);
+        let mut step = self.heirs.step(situation.next_step(), &situation);
+        if self.heirs.serving.is_empty() && !facts.departing && !join.bugs.has(Bug::IgnoresZones) {
+            step = self.zones.step(step, &situation);
+            self.favourites.serving = self.zones.favourites(&situation);
+            if step == Step::Rest
+                && let Some(heir) = self.favourites.take(observed.now, &situation)
+            {
+                return vec![LeaderAction::HandOver(heir)];
+            }
+        }
         if step != Step::Rest && (!facts.departing || leaving) {
             self.stepping = true;
             return vec![LeaderAction::Take(step)];

@@ -6,7 +6,7 @@ use dui_core::NodeId;
 use super::{Manager, Output, Reply, Ticket};
 use crate::ids::ClusterId;
 use crate::join::is_manager_here;
-use crate::rpc::{Operation, Request, Response};
+use crate::rpc::{ManagerStatus, Operation, Request, Response};
 
 /// An error code of the API, and a human-readable reason.
 type Refusal = (&'static str, String);
@@ -24,18 +24,7 @@ impl Manager {
                 }
                 Response::Done
             }
-            Request::Status => {
-                let group = self.facts.own_group(self.group.written);
-                let (observed, departing) = (&self.facts.observed, self.hides_cluster());
-                let status = self
-                    .join
-                    .status(&self.bootstrap, group, observed, departing);
-                // If a manager has lost the in-memory log of its Raft group, it can never take part
-                // in the group again. So it must no longer report that it belongs to the cluster.
-                let unusable = &self.group.unusable;
-                let member = status.member.filter(|cluster| !unusable.contains(cluster));
-                Response::Status(crate::rpc::ManagerStatus { member, ..status })
-            }
+            Request::Status => Response::Status(self.status()),
             Request::Views(cluster, after) => self.views_after(cluster, after),
             Request::Operate(cluster, operation) => {
                 return self.operate(cluster, operation, ticket);
@@ -56,6 +45,19 @@ impl Manager {
             Request::News(cluster) => Response::News(self.confirmed_news(cluster)),
         };
         self.push(Output::Reply(ticket, Reply::Response(answer)));
+    }
+
+    pub(super) fn status(&self) -> ManagerStatus {
+        let group = self.facts.own_group(self.group.written);
+        let (observed, departing) = (&self.facts.observed, self.hides_cluster());
+        let status = self
+            .join
+            .status(&self.bootstrap, group, observed, departing);
+        // If a manager has lost the in-memory log of its Raft group, it can never take part
+        // in the group again. So it must no longer report that it belongs to the cluster.
+        let unusable = &self.group.unusable;
+        let member = status.member.filter(|cluster| !unusable.contains(cluster));
+        ManagerStatus { member, ..status }
     }
 
     /// Handles an operator's request, which only the leader can carry out.

@@ -204,6 +204,8 @@ kinds! {
          have new addresses, start it with a new line of \"dui invite\"";
     TokensLag = "tokens_lag",
         "they may still accept a revoked token: check their disks, and their links to the managers";
+    ZoneHoldsQuorum = "zone_holds_quorum",
+        "run managers in three zones, each with --zone. Votes move while all voters are ready";
 }
 
 impl Kind {

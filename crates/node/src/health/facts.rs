@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::condition::StoreUse;
+use super::condition::{Severity, StoreUse};
 use crate::limits::peer_port::Fill;
 use crate::managers::Copies;
 
@@ -31,6 +31,8 @@ pub(super) struct Facts {
     pub(super) not_renewed: Option<String>,
     /// On the leader: the live members that lack the present tokens or keys.
     pub(super) lagging: Vec<String>,
+    /// On the leader: why the cluster would not survive the loss of a zone.
+    pub(super) zone: Option<(Severity, String)>,
 }
 
 /// The part of this node among the managers.

@@ -7,7 +7,7 @@ use dui_core::{Member, MemberState, NodeId, Now, Peer, Role};
 use dui_raft::group::{Fitness, Group};
 use dui_raft::repair::LogFault;
 
-use super::condition::{Health, StoreUse};
+use super::condition::{Health, Severity, StoreUse};
 use super::facts::{Disk, Facts, Log, Replica, Seat, Shared};
 use super::judge::{DESERTED, STUCK};
 use crate::clock;
@@ -68,6 +68,10 @@ impl Handle {
         self.monitor.notes().lagging = names;
     }
 
+    pub(crate) fn note_zone(&self, found: Option<(Severity, String)>) {
+        self.monitor.notes().zone = found.map(|it| (it.0, brief(&it.1)));
+    }
+
     fn add_notes(&self, facts: &mut Facts) {
         let (notes, writer) = (self.monitor.notes(), &self.monitor.shared_writer);
         let left = |at: SystemTime| at.duration_since(SystemTime::now()).unwrap_or_default();
@@ -79,6 +83,7 @@ impl Handle {
         facts.file_problems = notes.file_problems.values().cloned().collect();
         facts.not_renewed.clone_from(&notes.not_renewed);
         facts.lagging.clone_from(&notes.lagging);
+        facts.zone.clone_from(&notes.zone);
         facts.peer_port = self.monitor.peer_port.fill();
         facts.shared.write_error = writer.error();
         facts.disk = Disk {

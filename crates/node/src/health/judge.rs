@@ -39,6 +39,12 @@ pub(super) fn judge(facts: &Facts, past: &Past) -> Vec<Condition> {
     found.extend(leader(facts, past));
     found.extend(seat(facts, past));
     found.extend(few_voters(facts, past));
+    found.extend(
+        facts
+            .zone
+            .iter()
+            .map(|it| Kind::ZoneHoldsQuorum.of(it.0, &it.1)),
+    );
     found.extend(life(facts, past));
     if let Some(own) = &facts.replica {
         found.extend(space(own));

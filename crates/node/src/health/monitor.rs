@@ -32,6 +32,7 @@ pub(super) struct Notes {
     pub(super) file_problems: BTreeMap<usize, String>,
     pub(super) not_renewed: Option<String>,
     pub(super) lagging: Vec<String>,
+    pub(super) zone: Option<(Severity, String)>,
     pub(super) free_bytes: Option<u64>,
     /// Since when the disk has not told its free space.
     pub(super) disk_silent_since: Option<Mono>,

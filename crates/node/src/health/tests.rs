@@ -210,6 +210,9 @@ fn what_all_nodes_can_have_at_once_leaves_them_ready() {
     check("not_renewed", |it| {
         it.facts.not_renewed = Some("no answer".into())
     });
+    check("zone_holds_quorum", |it| {
+        it.facts.zone = Some((super::Severity::Warning, "a".into()))
+    });
     check("tokens_lag", |it| it.facts.lagging.push("bo".into()));
     check("file_not_in_use", |it| {
         it.facts.file_problems.push("wrong".into())

@@ -17,6 +17,7 @@ mod runner;
 pub(crate) mod serving;
 mod state;
 mod view_history;
+pub(crate) mod zones;
 
 pub use dui_managers::manager::NotDone;
 

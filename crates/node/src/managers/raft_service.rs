@@ -10,6 +10,7 @@ use dui_managers::rpc::{Request, Response};
 use dui_managers::standing;
 use dui_raft::group::Group;
 use dui_raft::rpc::Call;
+use prost::Message as _;
 use tokio::sync::oneshot;
 
 use super::state::{ManagerRequest, ManagersState, Message};
@@ -90,7 +91,13 @@ async fn answer(managers: &ManagersState, from: NodeId, request: &[u8]) -> Optio
         // an error code.
         Err(bad) => Response::refused("bad_call", bad.to_string()),
     };
-    Some(response.encode())
+    let mut bytes = response.encode();
+    if let Response::Status(_) = response
+        && let Some(site) = managers.site()
+    {
+        bytes.extend(site.encode_to_vec());
+    }
+    Some(bytes)
 }
 
 /// Returns the Raft group that is called. If the Raft library calls a group that is not running

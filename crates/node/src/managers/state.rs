@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use dui_core::{LeaderNews, Member, NodeId};
@@ -13,7 +13,8 @@ use dui_managers::rpc::{ManagerStatus, Request};
 use dui_managers::standing::Standing;
 use dui_managers::state::{View, ViewMember};
 use dui_managers::status::{RaftStatus, StoreMetrics};
-use dui_raft::group::Group;
+use dui_managers::zones::{Site, Survey};
+use dui_raft::group::{Fitness, Group};
 use dui_raft::repair::LogFault;
 use tokio::sync::{mpsc, oneshot};
 
@@ -35,6 +36,8 @@ pub(crate) enum Message {
     Group(ClusterId, oneshot::Sender<Option<Group>>),
     /// The managers that serve the API, while this node leads without serving it.
     Serving(BTreeMap<NodeId, ManagerStatus>),
+    /// The zones of the managers and their statuses, while this node leads.
+    Zones(Survey, BTreeMap<NodeId, ManagerStatus>),
     /// Another node asks for this manager's standing.
     AskStanding(oneshot::Sender<Standing>),
     /// The standing of another manager; `None` if it has not answered.
@@ -132,6 +135,7 @@ pub(crate) struct ManagersState {
     pub(super) doubt: AtomicBool,
     /// What the manager has found out about copies of its cluster.
     copies: Mutex<Copies>,
+    pub(super) site: OnceLock<Site>,
     /// The state that this node keeps for the consistent entries.
     pub(crate) replica: Arc<Replica>,
 }
@@ -155,6 +159,7 @@ impl ManagersState {
             why: Mutex::default(),
             doubt: AtomicBool::new(false),
             copies: Mutex::default(),
+            site: OnceLock::new(),
             replica: Arc::new(replica),
         };
         (Arc::new(managers), received)
@@ -173,6 +178,14 @@ impl ManagersState {
 
     pub(crate) fn log_fault(&self) -> Option<LogFault> {
         lock(&self.log_fault).clone()
+    }
+
+    pub(super) fn site(&self) -> Option<Site> {
+        let site = self.site.get()?.clone();
+        Some(Site {
+            is_fit: self.group().is_some_and(|it| it.fitness() == Fitness::Fit),
+            ..site
+        })
     }
 
     pub(crate) fn copies(&self) -> Copies {

@@ -117,6 +117,19 @@ spec:
         matchLabels:
           {{- include "dui.selector" $root | nindent 10 }}
           app.kubernetes.io/component: {{ .role }}
+  {{- if eq .role "manager" }}
+  # And a different zone. As a second constraint, it would void the first on hosts without a zone.
+  affinity:
+    podAntiAffinity:
+      preferredDuringSchedulingIgnoredDuringExecution:
+        - weight: 100
+          podAffinityTerm:
+            topologyKey: topology.kubernetes.io/zone
+            labelSelector:
+              matchLabels:
+                {{- include "dui.selector" $root | nindent 16 }}
+                app.kubernetes.io/component: manager
+  {{- end }}
   containers:
     - name: dui
       image: {{ include "dui.image" $root }}
@@ -131,6 +144,13 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: status.podIP
+        {{- if not (hasKey $settings "DUI_ZONE") }}
+        # Empty, and so unset, unless Kubernetes copies this label from the host to the pod.
+        - name: DUI_ZONE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
+        {{- end }}
         - name: DUI_BIND
           value: auto
         - name: DUI_CLUSTER

@@ -42,6 +42,17 @@ fn managers_with_unlike_disks_create_one_cluster_or_say_why_not_and_elect_a_lead
 }
 
 #[test]
+fn no_zone_keeps_a_majority_unless_the_leader_ignores_zones() {
+    for seed in seeds().step_by(10) {
+        if let Err(wrong) = Town::of_three(seed, None).live_in_zones() {
+            panic!("{wrong}");
+        }
+    }
+    let ignored = Town::of_three(0, Some(Mistake::Rule(Bug::IgnoresZones))).live_in_zones();
+    assert!(ignored.unwrap_err().contains("a zone keeps a majority"));
+}
+
+#[test]
 fn a_copy_never_harms_the_original() {
     // Such a life takes three times as long as the others.
     let lives = seeds()

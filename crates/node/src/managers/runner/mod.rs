@@ -178,6 +178,7 @@ impl Runner {
                 self.take(input).await;
             }
             Message::Serving(serving) => self.manager.handle_serving(serving),
+            Message::Zones(zones, statuses) => self.manager.handle_zones(zones, statuses),
             Message::Standing(id, standing) => self.manager.handle_standing(id, standing),
             Message::AskStanding(reply) => {
                 let (uptime, group) = (self.began.elapsed(), self.groups.facts());

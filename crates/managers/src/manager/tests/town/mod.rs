@@ -26,6 +26,7 @@ mod groups;
 mod members;
 mod news;
 mod outputs;
+mod zones;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
