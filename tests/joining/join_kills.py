@@ -52,7 +52,6 @@ class Trials:
 
     def init(self) -> None:
         node, what = self.interrupted("init")
-        self.town.until("it serves", lambda: self.town.serves(self.host))
         worker = self.town.run(self.first, "join", self.town.invite(self.host))
         self.show.must(self.hosts(self.host) == 2, f"{what}: a worker joins, and the cluster has two hosts")
         self.wipe(node)

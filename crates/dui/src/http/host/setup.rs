@@ -25,6 +25,10 @@ use crate::config::{Config, PAPERS, TOKEN_FILE, Way, has_file};
 const JOIN_MAX: Duration = Duration::from_secs(8);
 const JOIN_PAUSE: Duration = Duration::from_millis(200);
 
+/// Members refuse a node whose clock is further ahead. It would store an incarnation from the future,
+/// and so stay refused after its clock is set.
+const CLOCK_OFF_MAX: Duration = Duration::from_hours(24);
+
 /// A data directory with papers, or one that is to get them. It is locked.
 pub(crate) struct Host {
     dir: PathBuf,
@@ -242,7 +246,12 @@ impl Host {
             ));
         };
         let off = Duration::from_millis(grant.made_ms.abs_diff(now_ms()));
-        if off > config.node.clock_ahead_max {
+        if off > CLOCK_OFF_MAX {
+            let hours = off.as_secs() / 3_600;
+            return Err(format!(
+                "cannot join: this host and the manager differ by {hours} h: set the clock that is wrong, and run the same line again"
+            ));
+        } else if off > config.node.clock_ahead_max {
             tracing::warn!(
                 target: "dui", event = "clock_differs", by_s = off.as_secs(),
                 remedy = "set the clock of this host or of the manager: the ends of tokens and certificates depend on it",
