@@ -18,17 +18,24 @@ AIMS = {
 }
 EVENT_AIM, PAUSE_AIM, HOLD_AIM = 0.8, 1.0, 0.5
 ROUNDS = verdict.scaled(5)
+FLOOR_ROUNDS, EMPTY_S = verdict.scaled(3), 0.4
 WATCHES, HOLD_S = verdict.scaled(10_000), verdict.scaled(3)
 
 
 def speeds(show: verdict.Show, arena: rivals.Arena, name: str) -> None:
     case = loads.CASES[name]
     with loads.filled(arena, rivals.Dui, case) as dui, loads.filled(arena, rivals.Etcd, case) as etcd:
+        empty, = loads.alternate([dui], FLOOR_ROUNDS, loads.requests, case, "empty", EMPTY_S)
+        syncs = [loads.sync_ms(dui, case.size) for _ in range(FLOOR_ROUNDS)]
         for operation in "put", "get":
             ours, theirs = loads.alternate([dui, etcd], verdict.scaled(case.rounds), loads.requests, case, operation)
             for quantity in ours:
                 show.figure(operation, f"{case.label}: {operation} {quantity}", loads.UNITS[quantity], ours[quantity],
                             "etcd", theirs[quantity], AIMS.get((name, operation, quantity)))
+            for quantity in "rate", "CPU":
+                show.figure(operation, f"{case.label}: empty call, {quantity}", loads.UNITS[quantity], empty[quantity])
+            if operation == "put":
+                show.figure(operation, f"{case.label}: one sync", "ms", syncs)
         ours, theirs = memory(dui), memory(etcd)
     for kind in ours:
         show.figure("held", f"{case.label}: {kind}", "MiB", ours[kind], "etcd", theirs[kind])

@@ -2,7 +2,11 @@
 
 import contextlib
 import dataclasses
+import os
 import signal
+import statistics
+import tempfile
+import time
 import typing
 from collections.abc import Callable, Iterator, Sequence
 
@@ -11,6 +15,7 @@ from bench.rivals import Rival, Setup
 from tests.harness import lab, net, nodes, stores, verdict
 
 UNITS = {"rate": "/s", "p50": "ms", "p99": "ms", "CPU": "µs", "pause": "ms"}
+SYNCS = 50
 Sample = dict[str, float]
 Series = dict[str, list[float]]
 
@@ -57,7 +62,7 @@ def filled(arena: rivals.Arena, kind: type[Rival], case: Case, binary: str = "")
 
 
 def requests(store: Rival, case: Case, operation: str, seconds: float = 0) -> Sample:
-    """Puts or gets: the number that the case has, or as many as fit into `seconds`."""
+    """Puts, gets or empty calls: the number that the case has, or as many as fit into `seconds`."""
     count = verdict.scaled(case.puts if operation == "put" else case.gets, least=case.clients)
     at, before = store.leader() if case.is_at_leader else None, store.cpu_s()
     told = store.load(operation, 10**9 if seconds else count, at, keys=verdict.scaled(case.keys), size=case.size,
@@ -65,6 +70,21 @@ def requests(store: Rival, case: Case, operation: str, seconds: float = 0) -> Sa
     store.settle()
     return {"rate": told["calls"] / told["seconds"], "p50": told["p50_ms"], "p99": told["p99_ms"],
             "CPU": (store.cpu_s() - before) / told["calls"] * 1e6}
+
+
+def sync_ms(store: Rival, size: int) -> float:
+    """The median time to write and sync one value on the store's disk, in a file that need not grow."""
+    value, samples = os.urandom(size), []
+    with tempfile.TemporaryFile(dir=store.home, buffering=0) as file:
+        file.write(bytes(size * SYNCS))
+        os.fsync(file)
+        file.seek(0)
+        for _ in range(SYNCS):
+            began = time.monotonic()
+            file.write(value)
+            os.fdatasync(file)
+            samples.append(lab.ms(time.monotonic() - began))
+    return statistics.median(samples)
 
 
 def events(store: Rival, is_at_leader: bool) -> Sample:

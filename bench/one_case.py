@@ -50,7 +50,7 @@ def main(args: argparse.Namespace) -> None:
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("case", choices=loads.CASES)
-    parser.add_argument("operation", choices=["put", "get", "watch", "stop"])
+    parser.add_argument("operation", choices=["put", "get", "empty", "watch", "stop"])
     parser.add_argument("binaries", nargs="*", help="default: DUI_BIN, or the release build")
     parser.add_argument("--etcd", action="store_true", help="measure etcd too")
     parser.add_argument("--seconds", type=float, default=3, help="of a sample of puts or gets (default: 3)")

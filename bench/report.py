@@ -115,10 +115,15 @@ def columns(name: str, every: list[Figure]) -> bars.Panels:
     return found
 
 
+def compared(panels: bars.Panels) -> bars.Panels:
+    """The columns that have a peer. The others are floors, which only the table shows."""
+    return {column: cases for column, cases in panels.items() if any(it.theirs for it in cases.values())}
+
+
 def grid(name: str, panels: bars.Panels) -> str:
     def cell(figure: Figure) -> str:
         medians = " ÷ ".join(number(samples.median) for samples in (figure.ours, figure.theirs) if samples)
-        return f"{medians} = {ratio(figure).removesuffix(', better')}"
+        return f"{medians} = {ratio(figure).removesuffix(', better')}" if figure.theirs else medians
 
     heading = [f"{column} ({next(iter(cases.values())).unit})" for column, cases in panels.items()]
     rows = [[row, *(cell(cases[row]) for cases in panels.values())] for row in next(iter(panels.values()), {})]
@@ -214,7 +219,7 @@ class Report:
         page |= {"aims": aims(every), "failures": failures(every)}
         page |= {"benchmarks": runs(self.benchmarks, results), "long tests": runs(self.tests, results)}
         blocks = {self.root / PAGE: page, self.root / README: {"figures": headlines(results)}}
-        charts = {self.root / f"docs/benchmarks/{name}.svg": bars.chart(GRIDS[name], "etcd", panels, number)
+        charts = {self.root / f"docs/benchmarks/{name}.svg": bars.chart(GRIDS[name], "etcd", compared(panels), number)
                   for name, panels in grids.items() if panels}
         return {path: filled(path, each) for path, each in blocks.items()} | charts
 

@@ -57,6 +57,12 @@ class Generator(unittest.TestCase):
         widths = {shape.get("fill"): shape.get("width") for shape in ElementTree.fromstring(chart)}
         self.assertAlmostEqual(float(widths[bars.OURS]) / float(widths[bars.THEIRS]), 0.719, places=2)
 
+    def test_a_floor_stands_beside_its_rate_but_not_in_the_chart(self) -> None:
+        rate = dataclasses.replace(RATE, table="put", what="base: put rate")
+        page, _, chart = self.publish(figures=[RATE, rate, Figure("put", "base: one sync", "ms", Samples.of([0.25]))])
+        self.assertIn("| base | 57,600 ÷ 80,000 = 0.719, **worse** | 0.25 |", page)
+        self.assertNotIn("one sync", chart)
+
     def test_a_failure_replaces_a_success(self):
         self.publish()
         self.assertRegex(self.publish(failures=["too slow"])[0], r"(?s)Falls short\*\*: 1 of 2.*too slow")

@@ -5,6 +5,7 @@
 //	fill    gives N keys a value of -size bytes
 //	put     puts N values to keys of `fill`, with a light client of its own, and measures them
 //	get     the same with linearizable gets
+//	empty   the same with health checks of gRPC, which do no work
 //	scan    reads the N keys of `fill` in one range, beside writers
 //	trickle reads them at 1 MB/s, beside a writer
 //	locked  puts N values of -size bytes beside writers, while it holds a lock
@@ -92,9 +93,11 @@ func run(stopped context.Context, command string, addresses []string, n int, our
 	case "fill":
 		return fill(addresses, n)
 	case "put":
-		return rate(addresses, n, "Put")
+		return rate(addresses, n, putPath)
 	case "get":
-		return rate(addresses, n, "Range")
+		return rate(addresses, n, rangePath)
+	case "empty":
+		return rate(addresses, n, emptyPath)
 	case "scan":
 		return scan(addresses, n)
 	case "trickle":

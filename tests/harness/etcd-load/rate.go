@@ -11,14 +11,20 @@ import (
 	pb "go.etcd.io/etcd/etcdserver/etcdserverpb"
 )
 
-// rate makes n calls of Put or Range for random keys of `fill`. Each client has one call in flight.
+const (
+	putPath   = "/etcdserverpb.KV/Put"
+	rangePath = "/etcdserverpb.KV/Range"
+	emptyPath = "/grpc.health.v1.Health/Check"
+)
+
+// rate makes n calls, empty or for random keys of `fill`. Each client has one call in flight.
 // Any call that fails ends the program, so a store gains nothing by refusing.
-func rate(addresses []string, n int, method string) error {
+func rate(addresses []string, n int, path string) error {
 	// More threads would spin on the cores that the members need.
 	runtime.GOMAXPROCS(1)
 	var lines []*line
 	for number := 0; number < *connections; number++ {
-		line, err := dial(addresses[number%len(addresses)], "/etcdserverpb.KV/"+method)
+		line, err := dial(addresses[number%len(addresses)], path)
 		if err != nil {
 			return err
 		}
@@ -31,14 +37,17 @@ func rate(addresses []string, n int, method string) error {
 		if begun.Add(1) > int64(n) || time.Since(began) > *duration {
 			return nil
 		}
+		if path == emptyPath {
+			return &pb.EmptyResponse{}
+		}
 		number := rand.Intn(*keyCount)
-		if method == "Put" {
+		if path == putPath {
 			return &pb.PutRequest{Key: []byte(keyOf(number)), Value: valueOf(number)}
 		}
 		return &pb.RangeRequest{Key: []byte(keyOf(number))}
 	}
 	done := func(call *call) error {
-		if method == "Range" && call.received < *size {
+		if path == rangePath && call.received < *size {
 			return fmt.Errorf("an answer of %d bytes lacks the value", call.received)
 		}
 		meter.add(call.began, nil)
