@@ -3,23 +3,22 @@
 Stock clients of etcd put, and report their longest gap after each end of a leader: with dui, and
 with three members of etcd. They should have no longer gaps with dui. dui's own clients have a run of
 their own, so that each store has the same load.
+
+One client that still puts ends a gap, although the others may hang. So the failed puts are counted too.
 """
 
 import signal
 import statistics
 
+from bench import loads
 from tests.harness import lab, net, peers, stores, verdict
 
 CLIENTS = 8
 SAMPLES = verdict.scaled(5)
 ENDS = {signal.SIGKILL: "kill -9", signal.SIGTERM: "SIGTERM"}
 MEDIAN_MS = {signal.SIGKILL: 200, signal.SIGTERM: 20}
-# A sample ends when the remaining members have taken this many puts. A fixed time would cut a long gap short.
-PUTS_AFTER = 500
-# Before a sample, the clients connect to all members again. With etcd, a put that was lost with the last
-# leader blocks its client until the timeout.
-REST_S = {stores.Dui: 1, stores.Etcd: 7}
-LOCAL_READ = {"key": "AA==", "serializable": True}
+# Before a sample, the clients connect to all members again.
+REST_S = 1
 
 
 def main(show):
@@ -27,59 +26,55 @@ def main(show):
     loader = stores.Loader(show)
     show.binary = lab.binary()
     lab.enter_namespace()
-    own, errors = gaps(show, stores.Dui, loader, "-dui")
-    show.must(not errors, f"{len(errors)} of {len(ENDS) * SAMPLES} times, a put of dui's clients failed"
-              + lab.listed(errors))
-    ours, _ = gaps(show, stores.Dui, loader)
-    theirs, _ = gaps(show, stores.Etcd, loader)
+    own, own_failed = gaps(show, stores.Dui, loader, "-dui")
+    failed = sum(map(sum, own_failed.values()))
+    show.must(not failed, f"{failed} puts of dui's clients failed")
+    ours, ours_failed = gaps(show, stores.Dui, loader)
+    theirs, theirs_failed = gaps(show, stores.Etcd, loader)
     for end, name in ENDS.items():
         what = f"{name} of the leader: longest pause of puts"
         is_aim = end == signal.SIGTERM
         show.judge(f"{what}, with etcd's client", ours[end], "ms", table="leader", peer="etcd", theirs=theirs[end],
                    median_max=round(statistics.median(theirs[end]), 1), is_aim=is_aim)
+        show.figure("leader", f"{name} of the leader: failed puts, with etcd's client", "puts", ours_failed[end],
+                    "etcd", theirs_failed[end])
         show.judge(f"{what}, with dui's client", own[end], "ms", table="leader", median_max=MEDIAN_MS[end],
                    is_aim=is_aim)
 
 
 def gaps(show, kind, loader, *flags):
-    """Ends the leader of a new store again and again. Returns the longest gaps by end, and the errors."""
+    """Ends the leader of a new store again and again. Returns the longest gaps and the failed puts, by end."""
     store = kind(show, 3, show.dir / "store", 20_000)
     store.leader()
     clients = loader.start("puts", CLIENTS, store.places, *flags)
-    samples, errors = {}, []
+    samples, failed = {}, {}
     for end, name in ENDS.items():
         for number in range(1, SAMPLES + 1):
-            lab.pause(REST_S[kind])
+            lab.pause(REST_S)
             told = after_end(store, end, clients)
             samples.setdefault(end, []).append(told["gap_ms"])
             show.say(f"     {kind.__name__}, {name} {number}: no put for {told['gap_ms']:.1f} ms, "
                      f"{told['puts']} puts, {told['failed']} failed {told['first']}")
-            if told["failed"]:
-                errors.append(f"{name} {number}: {told['first']}")
+            failed.setdefault(end, []).append(told["failed"])
     clients.end()
     store.end()
-    return samples, errors
+    return samples, failed
 
 
 def after_end(store, end, clients):
-    """Ends the leader, and starts it again. Returns what the clients report of the time between."""
-    def revision():
-        return int(stores.call(store.places[leader - 1], "kv/range", LOCAL_READ)["header"]["revision"])
+    """Ends the leader, and starts it again. Returns the clients' report of the change, with all failed puts."""
+    def none_hangs() -> bool:
+        reports.append(clients.report())
+        return not reports[-1]["hanging"]
 
     leader = store.leader()
-    before = clients.report()
-    member = store.members[leader]
-    member.signal(end)
-    if member.wait(15) is None:
-        raise lab.FellShort(f"the leader still runs 15 s after {ENDS[end]}")
-    wanted = revision() + PUTS_AFTER
-    lab.pause(0.5)
-    net.wait_for("the clients put again", lambda: revision() >= wanted, 60)
-    told = clients.report()
+    others = store.places[:leader] + store.places[leader + 1:]
+    reports = [clients.report(), told := loads.leader_end(store.members[leader], end, others, clients)]
     store.start(leader)
     store.wait_until_current(leader)
-    # A put that was lost with the leader before can fail as late as this.
-    return told | {"failed": before["failed"] + told["failed"], "first": before["first"] or told["first"]}
+    # A put that was lost with the leader fails only after 7 s.
+    net.wait_for("no client hangs", none_hangs, 60)
+    return told | {"failed": sum(it["failed"] for it in reports), "first": max(it["first"] for it in reports)}
 
 
 if __name__ == "__main__":

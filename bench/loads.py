@@ -4,6 +4,7 @@ import contextlib
 import dataclasses
 import os
 import signal
+import ssl
 import statistics
 import tempfile
 import time
@@ -16,6 +17,8 @@ from tests.harness import lab, net, nodes, stores, verdict
 
 UNITS = {"rate": "/s", "p50": "ms", "p99": "ms", "CPU": "µs", "pause": "ms"}
 SYNCS = 50
+# After the signal to a leader: how long no poll disturbs the members, and the puts that end a sample.
+UNDISTURBED_S, PUTS_AFTER = 0.05, 100
 Sample = dict[str, float]
 Series = dict[str, list[float]]
 
@@ -93,25 +96,40 @@ def events(store: Rival, is_at_leader: bool) -> Sample:
     return {"p50": told["p50_ms"], "p99": told["p99_ms"]}
 
 
+def wait_for_puts(place: str, tls: ssl.SSLContext | None) -> None:
+    def revision() -> int:
+        return int(stores.call(place, "maintenance/status", tls=tls)["header"]["revision"])
+
+    wanted = revision() + PUTS_AFTER
+    net.wait_for("the clients put", lambda: revision() >= wanted, 60)
+
+
+def leader_end(leader: nodes.Process, end: signal.Signals, others: list[str], clients: stores.Running,
+               tls: ssl.SSLContext | None = None) -> dict[str, typing.Any]:
+    """Ends the leader. Returns the clients' next report, as soon as they put with one of the `others` as leader.
+
+    The longest gap grows with the time in which it is sought. So the report does not wait for the exit,
+    for which etcd often needs a second.
+    """
+    leader.signal(end)
+    lab.pause(UNDISTURBED_S)
+    net.wait_for("another member leads", lambda: stores.leader_of(others, tls) is not None, stores.LED_S)
+    wait_for_puts(others[0], tls)
+    told = clients.report()
+    if leader.wait(15) is None:
+        raise nodes.FellShort(f"the leader still runs 15 s after {end.name}")
+    return told
+
+
 def leader_stop(store: Rival) -> Sample:
     """The longest time in which none of eight stock clients completes a put, when the leader gets SIGTERM."""
-    def revision() -> int:
-        return int(stores.call(store.gateway(follower), "maintenance/status", tls=store.tls)["header"]["revision"])
-
-    def wait_for_puts() -> None:
-        wanted = revision() + 300
-        net.wait_for("the clients put", lambda: revision() >= wanted, 60)
-
-    leader, follower = store.leader(), store.follower()
+    leader = store.leader()
+    others = [store.gateway(host) for host in store.hosts if host is not leader]
     clients = store.begin("puts", 8)
     clients.result()
-    wait_for_puts()
+    wait_for_puts(others[0], store.tls)
     clients.report()
-    store.running[leader].signal(signal.SIGTERM)
-    if store.running[leader].wait(15) is None:
-        raise nodes.FellShort(f"the leader of {store.name} still runs 15 s after SIGTERM")
-    wait_for_puts()
-    told = clients.report()
+    told = leader_end(store.running[leader], signal.SIGTERM, others, clients, store.tls)
     clients.end()
     store.start(leader)
     store.wait_until_current()

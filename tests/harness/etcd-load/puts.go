@@ -7,6 +7,7 @@ import (
 	"os/signal"
 	"sort"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -24,6 +25,8 @@ type span struct {
 	P50MS float64 `json:"p50_ms"`
 	P99MS float64 `json:"p99_ms"`
 	MaxMS float64 `json:"max_ms"`
+	// Hanging counts the clients of `puts` for which no put has ended.
+	Hanging int `json:"hanging"`
 }
 
 // meter counts puts.
@@ -81,6 +84,7 @@ func puts(stopped context.Context, addresses []string, n int, ours bool) error {
 	asked := make(chan os.Signal, 1)
 	signal.Notify(asked, syscall.SIGUSR1)
 	meter := &meter{last: time.Now()}
+	ended := make([]atomic.Bool, n)
 	for number := 0; number < n; number++ {
 		put, err := putter(addresses, ours)
 		if err != nil {
@@ -91,6 +95,7 @@ func puts(stopped context.Context, addresses []string, n int, ours bool) error {
 				began := time.Now()
 				err := put(fmt.Sprintf("puts/%d/%d", number, turn%100))
 				meter.add(began, err)
+				ended[number].Store(true)
 				if err != nil {
 					// Some errors are returned at once. So make a short pause.
 					time.Sleep(time.Millisecond)
@@ -99,7 +104,15 @@ func puts(stopped context.Context, addresses []string, n int, ours bool) error {
 		}(number)
 	}
 	for {
-		if err := say(meter.report()); err != nil {
+		hanging := 0
+		for number := range ended {
+			if !ended[number].Swap(false) {
+				hanging++
+			}
+		}
+		report := meter.report()
+		report.Hanging = hanging
+		if err := say(report); err != nil {
 			return err
 		}
 		select {
