@@ -22,7 +22,7 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  mem_limit: 10G
+  mem_limit: 5G
   restart: unless-stopped
   stop_grace_period: 10s
   # The image has an interval of 2 s, because Swarm waits for the first check.

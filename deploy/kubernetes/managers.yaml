@@ -135,7 +135,7 @@ spec:
               cpu: 50m
               memory: 64Mi
             limits:
-              memory: 2Gi
+              memory: 1536Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -57,7 +57,7 @@ services:
       endpoint_mode: dnsrr
       resources:
         limits:
-          memory: 10G
+          memory: 5G
       placement:
         constraints: ["node.labels.dui.manager == true"]
       update_config: &one_by_one

@@ -76,17 +76,17 @@ class Sizes(unittest.TestCase):
         shipped = [(quota, memory), (compose["environment"]["DUI_QUOTA_BYTES"], compose["mem_limit"]),
                    (swarm["environment"]["DUI_QUOTA_BYTES"], swarm["deploy"]["resources"]["limits"]["memory"])]
         for quota, memory in shipped:
-            self.assertGreaterEqual(mib(memory), 4 * mib(quota) + 816)
+            self.assertGreaterEqual(mib(memory), 2 * mib(quota) + 816)
 
     def test_an_upgrade_sets_no_limit_on_a_release_that_runs_without_one(self):
         for size, is_limited in (("1Gi", True), ("20Gi", False)):
             running = objects(managers={"persistence": {"size": size}})
             with lookup.serving([running["StatefulSet", "dui-manager"]]) as flags:
                 text = "".join(charts.rendered({}, *flags).values())
-            self.assertEqual(("DUI_QUOTA_BYTES" in text, "memory: 2Gi" in text), (is_limited, is_limited))
+            self.assertEqual(("DUI_QUOTA_BYTES" in text, "memory: 1536Mi" in text), (is_limited, is_limited))
 
     def test_an_upgrade_keeps_the_volume_and_the_sizes_that_a_release_has_chosen(self):
-        self.assertEqual(self.sizes(), ("256MiB", "2Gi", "1Gi"))
+        self.assertEqual(self.sizes(), ("256MiB", "1536Mi", "1Gi"))
         self.assertEqual(self.sizes(managers={"persistence": {"size": "20Gi"}}), (None, None, "20Gi"))
         self.assertEqual(self.sizes(settings={"DUI_QUOTA_BYTES": "1GiB"}), ("1GiB", None, "1Gi"))
         self.assertIsNone(self.sizes(settings={"DUI_SHARED_MEMORY": "4GiB"})[1])

@@ -9,6 +9,7 @@ use std::fmt;
 use std::io::{self, Read};
 
 use crate::limited::limited;
+use crate::placed::ReadAt;
 
 /// An open file, for reading.
 pub type Reader = Box<dyn Read + Send>;
@@ -30,6 +31,12 @@ pub trait Disk: fmt::Debug + Send + Sync {
     /// # Errors
     /// An error of the disk; `NotFound` if no file has this name.
     fn read(&self, name: &str) -> io::Result<Reader>;
+
+    /// Opens the file for reads at any offset.
+    #[doc(hidden)]
+    fn open(&self, _name: &str) -> io::Result<Box<dyn ReadAt>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
     /// Renames a file. An existing file with the name `to` is replaced.
     ///
     /// # Errors

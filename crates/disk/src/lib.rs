@@ -20,6 +20,8 @@ mod limited;
 #[cfg(any(test, feature = "memory"))]
 pub mod memory;
 mod missing;
+#[doc(hidden)]
+pub mod placed;
 mod reader;
 mod real;
 #[cfg(test)]

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use crate::directory::{Disk, DiskFile, Reader};
 use crate::missing::Missing;
+use crate::placed::ReadAt;
 
 /// The size of a sector, in bytes. In a crash, each sector of an unsynced write either
 /// survives or is lost.
@@ -321,6 +322,11 @@ impl Disk for Memory {
         Ok(Box::new(Cursor::new(state.files[index].seen.clone())))
     }
 
+    fn open(&self, name: &str) -> io::Result<Box<dyn ReadAt>> {
+        let index = self.state().index_of(name)?;
+        Ok(Box::new(MemoryFile(self.clone(), index)))
+    }
+
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         let mut state = self.state();
         if let Some(error) = state.rename_error {
@@ -376,6 +382,14 @@ impl Disk for Memory {
         let state = self.state();
         let free = state.room.map(|room| room.saturating_sub(state.used()));
         Ok(free.map_or(u64::MAX, |free| free as u64))
+    }
+}
+
+impl ReadAt for MemoryFile {
+    fn fill(&self, bytes: &mut [u8], offset: u64) -> io::Result<()> {
+        let state = self.0.state();
+        let rest = state.files[self.1].seen.get(offset as usize..);
+        io::Read::read_exact(&mut rest.unwrap_or_default(), bytes)
     }
 }
 

@@ -27,6 +27,7 @@ use nix::sys::statvfs::statvfs;
 
 use crate::directory::{Disk, DiskFile, Reader};
 use crate::missing::Missing;
+use crate::placed::ReadAt;
 
 /// A directory on a real disk.
 #[derive(Debug)]
@@ -189,6 +190,11 @@ impl Disk for Directory {
     fn read(&self, name: &str) -> io::Result<Reader> {
         let file = open_own(&self.path.join(name), OpenOptions::new().read(true))?;
         self.hold(name, &file)?;
+        Ok(Box::new(file))
+    }
+
+    fn open(&self, name: &str) -> io::Result<Box<dyn ReadAt>> {
+        let file = open_own(&self.path.join(name), OpenOptions::new().read(true))?;
         Ok(Box::new(file))
     }
 

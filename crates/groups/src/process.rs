@@ -141,14 +141,14 @@ impl Process {
     pub(crate) async fn read(&self) -> Option<Store> {
         let confirming = self.life.within(self.group.confirm());
         let confirmed = timeout(ANSWER_MAX, confirming).await.ok()??;
-        confirmed.is_ok().then(|| self.copy())
+        confirmed.ok().and(self.group.entries())
     }
 
     /// The same as [`Self::read`], on a follower too.
     pub(crate) async fn read_here(&self) -> Option<Store> {
         let catching_up = self.life.within(self.group.catch_up());
         let caught_up = timeout(ANSWER_MAX, catching_up).await.ok()??;
-        caught_up.is_ok().then(|| self.copy())
+        caught_up.ok().and(self.group.entries())
     }
 
     /// Writes the change of a client, if there is space for it.

@@ -254,6 +254,9 @@ pub(crate) fn is_settled(world: &World) -> bool {
 fn compare(world: &World) {
     let mut copies: BTreeMap<u64, (NodeId, Store)> = BTreeMap::new();
     for process in world.processes() {
+        if !process.group.has_entries() {
+            continue;
+        }
         let (index, copy) = copy_of(&process);
         let (first, expected) = copies.entry(index).or_insert((process.id, copy.clone()));
         if *expected != copy {

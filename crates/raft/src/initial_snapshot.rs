@@ -67,6 +67,7 @@ async fn write_to(
     let membership = Membership::new(voters, BTreeMap::from([(RaftId(me), kind)]));
     let membership = membership.map_err(|wrong| failed(io::Error::other(wrong)))?;
     let agreed = Agreed {
+        is_emptied: false,
         state: state.into(),
         applied: Some(id),
         membership: StoredMembership::new(Some(id), membership),

@@ -37,7 +37,11 @@ impl Past {
             Past::Unknown => store::open(dir),
             Past::Written => store::open_written(dir),
             Past::Stopped(StoppedGroup { log, agreed }) => {
-                store::open_again(dir, &log, || pieces(&agreed.borrow()))
+                let agreed = agreed.borrow().clone();
+                match agreed.is_emptied {
+                    true => store::open_written(dir),
+                    false => store::open_again(dir, &log, || pieces(&agreed)),
+                }
             }
         }
     }

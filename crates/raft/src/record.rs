@@ -39,12 +39,4 @@ impl Record {
             bytes,
         }
     }
-
-    /// An entry with only the id. The replication of openraft reads nothing else.
-    pub(crate) fn outline(&self) -> Entry {
-        Entry {
-            log_id: self.id,
-            payload: EntryPayload::Blank,
-        }
-    }
 }

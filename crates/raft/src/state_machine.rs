@@ -14,11 +14,12 @@
 
 mod agreed;
 mod encoding;
+mod exchange;
 
 use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::io;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use dui_managers::state::{Command, Outcome};
 use futures_util::{Stream, TryStreamExt};
@@ -30,7 +31,8 @@ use openraft::{EntryPayload, LogIdOptionExt, RaftSnapshotBuilder};
 use tokio::sync::watch;
 
 use crate::checkpoints::{Checkpoint, Checks};
-use crate::store::{LogFault, LogStore, Pieces, Snapshots, StoreError};
+use crate::lock::lock;
+use crate::store::{LogFault, LogStore, Pieces, Replay, Snapshots, Spool, StoreError};
 use crate::types::{Entry, LogId, SnapshotMeta, StoredMembership, Types, raised_by};
 pub use agreed::Agreed;
 use agreed::off_the_runtime;
@@ -69,8 +71,11 @@ impl Effect {
 }
 
 /// The snapshot data that is passed to openraft. It is `None` if openraft needs only the metadata
-/// of the snapshot, such as the id of its last record.
+/// of the snapshot, such as the id of its last record, or if the snapshot is in [`Arrived`].
 pub(crate) type SnapshotData = Option<Agreed>;
+
+/// Hands a snapshot on disk from the group to the state machine.
+pub(crate) type Arrived = Arc<Mutex<Option<Spool>>>;
 /// A snapshot with its metadata.
 pub(crate) type Snapshot = SnapshotOf<Types, SnapshotData>;
 /// The Raft instance of one manager.
@@ -118,6 +123,7 @@ pub struct StateMachine {
     /// The observer of the consistent entries. `Group::observe` sets it.
     pub(crate) observer: Arc<OnceLock<Arc<dyn KvObserver>>>,
     pub(crate) checks: Arc<Checks>,
+    pub(crate) arrived: Arrived,
     /// The cost of the records since other tasks last got their turn.
     spent: usize,
 }
@@ -127,7 +133,7 @@ pub struct StateMachine {
 pub(crate) struct Loading {
     saved: Agreed,
     pieces: Option<Pieces>,
-    records: Vec<Arc<Entry>>,
+    replay: Replay,
     snapshots: Snapshots,
     agreed: Arc<watch::Sender<Agreed>>,
     loaded: WatchSenderOf<Types, Read>,
@@ -152,8 +158,8 @@ impl Loading {
         if let Some(pieces) = self.pieces {
             agreed.state = read_state(&self.snapshots, pieces)?;
         }
-        for record in self.records {
-            agreed.take(Entry::clone(&record));
+        for record in self.replay.records() {
+            agreed.take(record.map_err(|error| self.snapshots.unreadable(error))?);
         }
         Ok(agreed)
     }
@@ -176,16 +182,16 @@ impl StateMachine {
             let what = "the snapshot is missing or old, and the log begins behind it";
             return Err(snapshots.damaged(what));
         }
-        let records = log.committed_from(saved.applied.next_index());
+        let replay = log.committed_from(saved.applied.next_index());
+        let replay = replay.map_err(|error| snapshots.unreadable(error))?;
         let mut agreed = saved.clone();
-        for record in &records {
-            agreed.applied = Some(record.log_id);
+        agreed.applied = replay.last.or(saved.applied);
+        for record in &replay.memberships {
             if let EntryPayload::Membership(membership) = &record.payload {
-                agreed.membership = StoredMembership::new(agreed.applied, membership.clone());
+                agreed.membership = StoredMembership::new(Some(record.log_id), membership.clone());
             }
         }
-
-        let is_new = pieces.is_none() && records.is_empty();
+        let is_new = pieces.is_none() && replay.last.is_none();
         let (sender, loaded) = Types::watch_channel(is_new.then_some(Ok(())));
         let agreed = Arc::new(watch::Sender::new(agreed));
         let machine = Self {
@@ -195,12 +201,13 @@ impl StateMachine {
             snapshots: snapshots.clone(),
             observer: Arc::default(),
             checks: Arc::default(),
+            arrived: Arrived::default(),
             spent: 0,
         };
         let loading = Loading {
             saved,
             pieces,
-            records,
+            replay,
             snapshots,
             agreed,
             loaded: sender,
@@ -335,11 +342,19 @@ impl RaftStateMachine<Types> for StateMachine {
 
     async fn install_snapshot(
         &mut self,
-        _meta: &SnapshotMeta,
+        meta: &SnapshotMeta,
         snapshot: SnapshotData,
     ) -> Result<(), io::Error> {
         self.loaded.wait().await?;
-        let installed = snapshot.ok_or_else(no_state)?;
+        let installed = match snapshot {
+            Some(decoded) => decoded,
+            None => {
+                let spool = lock(&self.arrived).take().ok_or_else(no_state)?;
+                let before = exchange::empty(&self.agreed);
+                self.tell(Effect::Visible);
+                exchange::read(before, meta.clone(), spool, self.snapshots.clone()).await?
+            }
+        };
         let (snapshots, saved) = (self.snapshots.clone(), installed.clone());
         off_the_runtime(move || save(&snapshots, &saved)).await?;
         let before = self.agreed.send_replace(installed);

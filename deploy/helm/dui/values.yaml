@@ -35,7 +35,7 @@ managers:
     # Without volumes, the cluster is lost if most managers stop at the same time.
     # Also, all managers must then vote: more than 5 need settings.DUI_VOTERS_MAX.
     enabled: true
-    # With 1Gi, the chart sets a quota of 256MiB and a memory limit of 2Gi. With another
+    # With 1Gi, the chart sets a quota of 256MiB and a memory limit of 1536Mi. With another
     # size, set settings.DUI_QUOTA_BYTES and resources.limits: see docs/sizing.md.
     # Kubernetes refuses an upgrade that changes the size.
     size: 1Gi

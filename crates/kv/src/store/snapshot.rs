@@ -138,6 +138,23 @@ impl Store {
         Snapshot { store, place }
     }
 
+    /// All versions of all keys.
+    #[doc(hidden)]
+    pub fn records(&self) -> Vec<Record> {
+        let lists = self.versions.lists().into_iter();
+        lists.flat_map(|list| list.iter_from(0).cloned()).collect()
+    }
+
+    /// This store without its [records](Self::records). Its revision and its sizes stay.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_records(&self) -> Self {
+        Self {
+            versions: self.versions.without_records(),
+            ..self.clone()
+        }
+    }
+
     fn head(&self) -> Head {
         let marks = self.marks.iter_from(0).copied();
         let (marks_ms, marks) = marks.unzip();

@@ -48,6 +48,17 @@ impl Versions {
         [&self.current, &self.older]
     }
 
+    pub(crate) fn without_records(&self) -> Self {
+        let [current, older, history, leased] = Default::default();
+        Self {
+            current,
+            older,
+            history,
+            leased,
+            ..*self
+        }
+    }
+
     /// Rebuilds all indexes from the records of a snapshot. Returns `None` if the records
     /// do not match `counts`.
     pub(crate) fn restore(

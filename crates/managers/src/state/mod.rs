@@ -129,6 +129,16 @@ impl State {
         &self.kv
     }
 
+    /// This state without the keys and their history. It must be neither saved nor continued.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_entries(&self) -> State {
+        State {
+            kv: self.kv.without_records(),
+            ..self.clone()
+        }
+    }
+
     /// Returns the first revision for a new cluster that an operator creates from this state, for
     /// its elections and for its entries. It is higher than `above`. See [`revision_after`].
     pub fn raised(&self, above: u64, wall_ms: u64) -> Option<u64> {

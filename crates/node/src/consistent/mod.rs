@@ -34,8 +34,8 @@ pub use failure::{Failure, Place};
 pub(crate) use leading::see;
 pub(crate) use news::follow_news;
 pub(crate) use policy::Policy;
+pub(crate) use replica::Replica;
 pub use replica::member_id;
-pub(crate) use replica::{Replica, entries_of};
 pub(crate) use seen::Seen;
 
 /// After a leadership transfer, the longest time to wait for the new leader to be ready.
@@ -168,7 +168,7 @@ impl Consistent {
                 .0
                 .managers
                 .group()
-                .is_some_and(|group| !group.abstains())
+                .is_some_and(|group| !group.abstains() && group.has_entries())
     }
 
     /// Returns this manager's own copy of the entries, which may be stale. The copy is an immutable

@@ -332,7 +332,7 @@ impl Replica {
             // The group and its connections run on the node's thread, so the round does too.
             let round = self.runtime.spawn(async move {
                 group.catch_up().await?;
-                Ok(entries_of(&group))
+                group.entries().ok_or(Failure::NotLeader)
             });
             round.await.unwrap_or(Err(Failure::NotLeader))
         };
@@ -401,7 +401,7 @@ impl Replica {
         let read = || async {
             let group = self.led_group()?;
             group.confirm().await?;
-            Ok(entries_of(&group))
+            group.entries().ok_or(Failure::NotLeader)
         };
         self.reads.join(read).await
     }
@@ -482,8 +482,8 @@ impl KvObserver for Replica {
     }
 }
 
-/// The entries of a group, with all changes that this manager has applied.
-pub(crate) fn entries_of(group: &Group) -> Store {
+/// The entries of a group that this manager leads, with all changes that it has applied.
+pub(super) fn entries_of(group: &Group) -> Store {
     group.agreed().borrow().state.kv().clone()
 }
 

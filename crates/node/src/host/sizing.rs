@@ -11,9 +11,11 @@ use tokio::task::spawn_blocking;
 
 use crate::options::Options;
 
-/// A manager holds its entries, its log, and at times a received snapshot, encoded and decoded.
-const QUOTAS_IN_MEMORY: u64 = 4;
-/// The memory for the program, the shortest log, and the responses that are kept for retries.
+/// A manager holds its entries, and those that were replaced while a snapshot still needs them.
+const QUOTAS_IN_MEMORY: u64 = 2;
+/// Without a disk, the log and the snapshot are in memory too.
+const QUOTAS_WITHOUT_DISK: u64 = 4;
+/// The memory for the program, the recent records, and the responses that are kept for retries.
 const BASE_BYTES: u64 = 128 << 20;
 
 /// The disk space and the memory that a manager needs when all its limits are reached.
@@ -33,7 +35,10 @@ impl Needs {
             bytes => bytes,
         };
         let memory = [
-            quota_bytes.saturating_mul(QUOTAS_IN_MEMORY),
+            quota_bytes.saturating_mul(match options.data_dir {
+                Some(_) => QUOTAS_IN_MEMORY,
+                None => QUOTAS_WITHOUT_DISK,
+            }),
             (options.shared_bytes_max / 4).saturating_mul(5),
             options.tombstone_bytes_max.saturating_mul(2),
             (options.request_bytes_max / 4).saturating_mul(7),

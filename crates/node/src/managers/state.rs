@@ -146,7 +146,7 @@ impl ManagersState {
         let group = self
             .group()
             .filter(|group| self.replica.has_copy() && !group.abstains())?;
-        Some((group.cluster(), consistent::entries_of(&group)))
+        Some((group.cluster(), group.entries()?))
     }
 
     pub(crate) fn new(replica: Replica) -> (Arc<Self>, mpsc::Receiver<Message>) {

@@ -1,6 +1,7 @@
 //! Answer: handles the requests of the other managers of a group.
 
 use std::error::Error;
+use std::mem;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -13,17 +14,19 @@ use tokio::time::{Instant, timeout};
 use super::Group;
 use super::parts::Installed;
 use crate::codec::log_id_out;
+use crate::lock::lock;
 use crate::rpc::call::{Note, Question, Reply};
 use crate::rpc::{
     AppendEntriesResponse, Call, INSTALLING, NOT_SAVED, Request, Response, SnapshotPart,
 };
 use crate::runtime::spawn_blocking;
 use crate::state_machine::{self, Snapshot};
+use crate::store::Spool;
 use crate::types::{LogId, SnapshotMeta, Types, Vote};
 
 /// How long an append request waits for the requests that it has overtaken.
 const OVERTAKEN_MAX: Duration = Duration::from_secs(1);
-/// How long the last part of a snapshot waits for an installation that is under way.
+/// How long a part of a snapshot waits for an installation that is under way.
 const INSTALLING_MAX: Duration = Duration::from_secs(5);
 
 /// Why the group could not handle a request of another manager.
@@ -185,9 +188,6 @@ impl Group {
                 let why = "this manager could not save a snapshot, and tries again later";
                 Response::refused(NOT_SAVED, why)
             }
-            Request::SnapshotPart(vote, meta, part) if part.last => {
-                self.take_last_part(from, vote, meta, part).await?
-            }
             Request::SnapshotPart(vote, meta, part) => {
                 self.take_part(from, vote, meta, part).await?
             }
@@ -199,22 +199,8 @@ impl Group {
         })
     }
 
+    /// The sender repeats a part until it learns the result, however slow this disk is.
     async fn take_part(
-        &self,
-        from: NodeId,
-        vote: Vote,
-        meta: SnapshotMeta,
-        part: SnapshotPart,
-    ) -> Result<Response, Unanswered> {
-        Ok(match self.parts.take(from, &vote, &meta, part) {
-            Ok(Some(snapshot)) => self.install(vote, meta, snapshot).await?,
-            Ok(None) => Response::Other(rpc::Response::Done),
-            Err(why) => Response::refused("bad_part", why),
-        })
-    }
-
-    /// The sender repeats the last part until it learns the result, however slow this disk is.
-    async fn take_last_part(
         &self,
         from: NodeId,
         vote: Vote,
@@ -232,14 +218,49 @@ impl Group {
             sending: part.sending,
             last: meta.last_log_id,
         };
-        if *installed == Some(this) {
+        if part.last && *installed == Some(this) {
             return Ok(Response::Snapshot(SnapshotResponse::new(vote)));
         }
-        let response = self.take_part(from, vote, meta, part).await?;
+        let (snapshots, has_disk) = (&self.store.snapshots, self.store.log.has_disk());
+        let taken = match self.parts.take(from, &vote, &meta, part) {
+            Err(why) => return Ok(Response::refused("bad_part", why)),
+            Ok(body) if !has_disk => Ok(body),
+            Ok(Some(body)) => body.spooled(snapshots, true).await.map(Some),
+            Ok(None) => self.parts.spool(from, snapshots).await.map(|()| None),
+        };
+        let response = match taken {
+            Err(error) => Response::refused(NOT_SAVED, error),
+            Ok(None) => Response::Other(rpc::Response::Done),
+            Ok(Some(mut body)) => match body.spool.take() {
+                Some(spool) => self.install_spool(vote, meta, spool).await?,
+                None => {
+                    self.install(vote, meta, mem::take(&mut body.pieces))
+                        .await?
+                }
+            },
+        };
         if matches!(&response, Response::Snapshot(answer) if answer.vote == vote) {
             *installed = Some(this);
         }
         Ok(response)
+    }
+
+    /// Like [`Self::install`], for a snapshot on disk. The state machine decodes it.
+    async fn install_spool(
+        &self,
+        vote: Vote,
+        meta: SnapshotMeta,
+        spool: Spool,
+    ) -> Result<Response, Unanswered> {
+        *lock(&self.arrived) = Some(spool);
+        let snapshot = Snapshot {
+            meta,
+            snapshot: None,
+        };
+        let answer = self.raft.install_full_snapshot(vote, snapshot).await;
+        let unused = lock(&self.arrived).take();
+        let _ = spawn_blocking(|| drop(unused)).await;
+        Ok(Response::Snapshot(answer?))
     }
 
     /// Decodes a received snapshot, saves it to disk, and passes it to openraft. The caller holds

@@ -2,7 +2,7 @@
 //! keep.
 //!
 //! The Raft library can limit only the number of records, but one record can be as large as 16 MiB.
-//! The whole log is in memory, so this module also limits the log's size in bytes.
+//! So this module also limits the log's size in bytes.
 //!
 //! On a small disk, a snapshot is due earlier: when it frees half of the log's limit (see `room`).
 //! The other half takes the records that arrive while the snapshot is written.
@@ -10,7 +10,7 @@
 //! The Raft library purges no record that it is sending. So a follower behind a slow link could keep
 //! the leader's log at its limit, and all writes would wait. After a second, the leader stops
 //! sending these records, and the follower gets a snapshot. It does the same if they need more
-//! memory than the state.
+//! space than the state.
 //!
 //! If the disk has no space for a snapshot, the group keeps running, and the log grows. After a
 //! pause, the manager tries again to write the snapshot.
@@ -85,7 +85,7 @@ pub(super) async fn run(
     let mut appended = 0;
     // The size of the state at that time.
     let mut state_bytes = snapshots.bytes();
-    // The index after the snapshot of the last purge, and whether the log exceeded its limit then.
+    // The index after the snapshot of the last purge, and whether that purge kept no older record.
     let mut purged = (0, true);
     // The first index that no requested purge covers: now, and at the last measurement.
     let (mut first_kept, mut first_kept_before) = (0, 0);
@@ -118,7 +118,7 @@ pub(super) async fn run(
         let makes_room = is_tight && room.holds_snapshot();
         let quota = agreed.borrow().state.kv().quota_bytes();
         let is_due = is_due(records, bytes, snapshots.bytes(), quota);
-        if may_ask && records > 0 && (makes_room || is_due) {
+        if may_ask && records > 0 && (makes_room || is_due || snapshot < log.unreadable()) {
             asked = Some(Asked {
                 next: applied,
                 appended: appended + bytes,
@@ -128,9 +128,10 @@ pub(super) async fn run(
                 return;
             }
         }
-        if purged < (snapshot, room.is_exceeded()) {
-            purged = (snapshot, room.is_exceeded());
-            let kept_bytes = match room.is_exceeded() {
+        let keeps_none = room.is_exceeded() || first_kept < log.unreadable();
+        if purged < (snapshot, keeps_none) {
+            purged = (snapshot, keeps_none);
+            let kept_bytes = match keeps_none {
                 true => 0,
                 false => KEPT_BYTES.min(room.log_bytes_max() / 4),
             };

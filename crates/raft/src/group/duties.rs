@@ -40,6 +40,19 @@ impl Group {
             || self.store.log.is_repairing() && !CopyBug::ForgetfulVote.is_made()
     }
 
+    /// The consistent entries. `None` while those of a large snapshot replace them.
+    #[doc(hidden)]
+    pub fn entries(&self) -> Option<dui_kv::Store> {
+        let agreed = self.agreed.borrow();
+        (!agreed.is_emptied).then(|| agreed.state.kv().clone())
+    }
+
+    /// Whether [`Self::entries`] has any to return.
+    #[doc(hidden)]
+    pub fn has_entries(&self) -> bool {
+        !self.agreed.borrow().is_emptied
+    }
+
     pub(super) async fn do_duties(self) {
         let mut metrics = self.raft.server_metrics();
         let duties = async {

@@ -163,7 +163,7 @@ impl Link {
         follows: bool,
     ) -> RpcResult<Vec<u8>> {
         let network = &self.network;
-        let records = network.log.records(&request.entries);
+        let records = network.log.records(&request.entries).await;
         let records = records.ok_or_else(|| unreachable("these records have left the log"))?;
         if let Some(needed) = records.iter().map(|record| record.version).max() {
             // An older learner does not even get older records, or it might seem caught up.

@@ -62,8 +62,8 @@ use crate::lock::lock;
 use crate::past::{Past, StoppedGroup};
 pub use crate::rpc::call::{DiskUse, Report};
 use crate::rpc::call::{Question, Reply};
-use crate::runtime::spawn_blocking;
-use crate::state_machine::{Agreed, KvObserver, Loaded, Raft, StateMachine};
+use crate::runtime::{on_own_thread, spawn_blocking};
+use crate::state_machine::{Agreed, Arrived, KvObserver, Loaded, Raft, StateMachine};
 use crate::store::{self, LogFault, Opened, StoreError};
 pub use crate::transport::{Lane, ResponseFuture, Transport, Unreached};
 use crate::types::{RaftId, Types, raised_by};
@@ -139,7 +139,8 @@ pub struct Group {
     /// Snapshots that are arriving.
     parts: Parts,
     fragments: Fragments,
-    /// Locked during the installation of a received snapshot.
+    arrived: Arrived,
+    /// Locked while a part of a snapshot is stored, and during the installation.
     installing: Arc<Mutex<Option<parts::Installed>>>,
     following: Arc<sync::Mutex<Following>>,
     /// See [`Self::holding_back`].
@@ -203,7 +204,7 @@ impl Group {
         let opening = spawn_blocking(move || StateMachine::open(&log, snapshots));
         let (machine, loading) = opening.await.map_err(GroupError::stopped)??;
         let (agreed, loaded) = (machine.agreed.subscribe(), machine.loaded.clone());
-        let observer = machine.observer.clone();
+        let (observer, arrived) = (machine.observer.clone(), machine.arrived.clone());
         let sync = store.log.metrics().fsync_time_last;
         let network = Network {
             cluster,
@@ -229,6 +230,7 @@ impl Group {
             network,
             parts: Parts::default(),
             fragments: Fragments::default(),
+            arrived,
             installing: Arc::default(),
             following: Arc::new(Following::new().into()),
             holding_back: Arc::default(),
@@ -244,7 +246,7 @@ impl Group {
             // removed from the group.
             let group = group.clone();
             let read = move || loading.run(|| group.update_campaigning());
-            tokio::spawn(spawn_blocking(read));
+            tokio::spawn(on_own_thread(read));
         } else {
             group.update_campaigning();
         }
@@ -564,7 +566,12 @@ impl Group {
         self.loaded().await?;
         let unreadable = GroupError::stopped;
         let mut log = self.store.log.clone();
-        let mut agreed = self.agreed.borrow().clone();
+        let mut agreed = self.agreed();
+        let whole = agreed
+            .wait_for(|it| !it.is_emptied)
+            .await
+            .map(|it| it.clone());
+        let mut agreed = whole.map_err(|_| GroupError::stopped("it was installing a snapshot"))?;
         let reported = log.read_committed().await.map_err(unreadable)?;
         let known = reported.max(agreed.applied);
         let next = agreed.applied.next_index();

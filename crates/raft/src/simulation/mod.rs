@@ -46,6 +46,8 @@ pub(crate) async fn spawn_blocking<T>(work: impl FnOnce() -> T) -> io::Result<T>
     Ok(work())
 }
 
+pub(crate) use spawn_blocking as on_own_thread;
+
 /// Runs the tasks of the Raft library. It is the tokio runtime, but with
 /// deterministic `watch` channels.
 #[derive(Debug)]

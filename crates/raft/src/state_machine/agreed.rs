@@ -23,6 +23,8 @@ pub struct Agreed {
     pub state: Arc<State>,
     pub(crate) applied: Option<LogId>,
     pub(crate) membership: StoredMembership,
+    /// Whether the state has given up its consistent entries, to make room for those of a snapshot.
+    pub(crate) is_emptied: bool,
 }
 
 impl Agreed {

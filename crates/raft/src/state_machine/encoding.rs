@@ -73,18 +73,27 @@ fn beginning_of(piece: &[u8]) -> Result<Agreed, BadRecord> {
 
 /// Decodes a snapshot that another manager has sent.
 pub(crate) async fn receive(meta: &SnapshotMeta, pieces: Vec<Vec<u8>>) -> io::Result<Agreed> {
-    let decoded = off_the_runtime(move || {
-        beginning_of(pieces.first().map_or(&[], Vec::as_slice)).map_err(io::Error::other)?;
-        let mut state = state::Loading::default();
-        for piece in pieces {
-            state.read(&piece).map_err(io::Error::other)?;
+    let meta = meta.clone();
+    off_the_runtime(move || decode(meta, pieces.into_iter().map(Ok))).await
+}
+
+pub(super) fn decode(
+    meta: SnapshotMeta,
+    pieces: impl Iterator<Item = io::Result<Vec<u8>>>,
+) -> io::Result<Agreed> {
+    let mut state = state::Loading::default();
+    for (number, piece) in pieces.enumerate() {
+        let piece = piece?;
+        if number == 0 {
+            beginning_of(&piece).map_err(io::Error::other)?;
         }
-        state.finish().map_err(io::Error::other)
-    });
+        state.read(&piece).map_err(io::Error::other)?;
+    }
     Ok(Agreed {
-        state: Arc::new(decoded.await?),
+        state: Arc::new(state.finish().map_err(io::Error::other)?),
         applied: meta.last_log_id,
-        membership: meta.last_membership.clone(),
+        membership: meta.last_membership,
+        is_emptied: false,
     })
 }
 

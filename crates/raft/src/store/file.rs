@@ -28,6 +28,7 @@ use dui_managers::version::ClusterVersion;
 
 use super::end::Place;
 use super::format::StoreFormat;
+use super::kept::Spots;
 
 /// The format of a log file. In version 1, the whole log was one file of the kind [`WHOLE`].
 pub(super) const FORMAT: Format = Format {
@@ -65,6 +66,7 @@ pub(super) struct Newest {
     pub(super) header: Header,
     version: u32,
     pub(super) appender: Appender,
+    pub(super) spots: Spots,
 }
 
 impl Newest {
@@ -115,6 +117,7 @@ impl Prepared {
             header,
             version: format.version,
             appender,
+            spots: Spots::of(disk, &unfinished(&name_of(number)), salt),
         }))
     }
 

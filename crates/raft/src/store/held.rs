@@ -1,4 +1,5 @@
-//! Held: the in-memory copy of a Raft group's log and vote.
+//! Held: a Raft group's log and vote in memory. Of old records, it [keeps](super::kept) only the
+//! spots on disk.
 //!
 //! Only [`Change`]s modify this copy, and the disk contains the same changes. So at
 //! startup, the store rebuilds the copy by applying the changes from the disk again.
@@ -14,21 +15,29 @@
 //!   change       kind 1 · length 4 · bytes (Protocol Buffers, see `codec`)
 //! ```
 
-use std::collections::{VecDeque, vec_deque};
-use std::mem;
+use std::collections::{BTreeSet, VecDeque, vec_deque};
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
+use std::{io, mem};
 
 use bytes::Bytes;
 use dui_managers::state::format::{BadRecord, whole};
+use openraft::EntryPayload;
 use prost::Message;
 
+use super::kept::{Kept, Reader, Recent, Spot, Spots, Taken};
 use crate::codec::{decode_entry, log_id_in, log_id_out, proto, vote_in, vote_out};
 use crate::record::Record;
 use crate::types::{Entry, LogId, Vote};
 
 /// The size of the header of a change: 1 byte for the kind, and 4 bytes for the length.
 const CHANGE_HEAD_BYTES: usize = 5;
+/// The memory for recent records: twice what a leader admits uncommitted. Tests and simulations have
+/// so little that they read most records from their disks.
+const RECENT_BYTES: usize = match cfg!(any(test, feature = "simulation")) {
+    true => 2 << 10,
+    false => 32 << 20,
+};
 
 /// A step from one state of the log to the next.
 #[derive(Clone, Debug)]
@@ -51,6 +60,8 @@ pub(super) enum Change {
 pub(super) struct Encoded {
     head: [u8; CHANGE_HEAD_BYTES],
     body: Bytes,
+    /// Set if the change appends a record.
+    id: Option<LogId>,
 }
 
 impl Encoded {
@@ -60,7 +71,21 @@ impl Encoded {
         let length = u32::try_from(body.len()).unwrap_or(u32::MAX);
         let mut head = [kind; CHANGE_HEAD_BYTES];
         head[1..].copy_from_slice(&length.to_le_bytes());
-        Self { head, body }
+        Self {
+            head,
+            body,
+            id: None,
+        }
+    }
+
+    /// The spots of the records among `changes`, which are the body of `frame`.
+    pub(super) fn spots(changes: &[Self], frame: u64, spots: &mut Spots) -> Vec<Spot> {
+        let mut end = 0;
+        let spot = |change: &Self| {
+            end += change.len();
+            spots.at(change.id?, frame, end, change.body.len())
+        };
+        changes.iter().filter_map(spot).collect()
     }
 
     pub(super) fn len(&self) -> usize {
@@ -89,7 +114,12 @@ impl Change {
     pub(super) fn encoded(&self) -> Encoded {
         let (kind, bytes) = match self {
             Self::Vote(vote) => (1, vote_out(vote).encode_to_vec()),
-            Self::Append(record, _) => return Encoded::new(2, record.bytes.clone()),
+            Self::Append(record, _) => {
+                return Encoded {
+                    id: Some(record.id),
+                    ..Encoded::new(2, record.bytes.clone())
+                };
+            }
             Self::TruncateAfter(None) => (3, Vec::new()),
             Self::TruncateAfter(Some(index)) => (3, index.to_le_bytes().to_vec()),
             Self::Purge(id) => (4, log_id_out(id).encode_to_vec()),
@@ -159,6 +189,14 @@ pub(super) struct Held {
     pub(super) barrier: Option<LogId>,
     /// All entries after the purged ones, without a gap.
     entries: VecDeque<Kept>,
+    /// How many entries at the front [`Self::shed`] has passed.
+    shed: usize,
+    /// The memory of the entries after those.
+    recent_bytes: usize,
+    /// The index after the last record that was written to the disk.
+    written: u64,
+    /// The indexes of all records that change the managers, and perhaps of some others.
+    memberships: BTreeSet<u64>,
     /// The total size of the entries on disk, in bytes.
     entry_bytes: u64,
     /// The total size in bytes of all entries that this process has read or added,
@@ -166,28 +204,9 @@ pub(super) struct Held {
     appended_bytes: u64,
 }
 
-/// An entry, and its size on disk.
-#[derive(Clone, Debug)]
-pub(super) struct Kept {
-    record: Record,
-    /// The first reader takes this. Normally that is the state machine, and no other follows.
-    decoded: Option<Arc<Entry>>,
-    pub(super) bytes: usize,
-}
-
-/// An entry that was read from the log. It is decoded outside of the lock.
-pub(super) enum Taken {
-    Decoded(Arc<Entry>),
-    Encoded(Bytes),
-}
-
-impl Taken {
-    pub(super) fn decode(self) -> Result<Arc<Entry>, BadRecord> {
-        match self {
-            Self::Decoded(entry) => Ok(entry),
-            Self::Encoded(bytes) => decode_entry(bytes).map(Arc::new),
-        }
-    }
+/// The size of an entry on disk.
+fn size(kept: &Kept) -> u64 {
+    (CHANGE_HEAD_BYTES + kept.len()) as u64
 }
 
 impl Held {
@@ -226,27 +245,32 @@ impl Held {
 
     /// The existing entries whose indices are in `range`.
     pub(super) fn entries(&mut self, range: impl RangeBounds<u64>) -> Vec<Taken> {
-        let take = |kept: &mut Kept| match kept.decoded.take() {
-            Some(entry) => Taken::Decoded(entry),
-            None => Taken::Encoded(kept.record.bytes.clone()),
-        };
         self.entries
             .range_mut(self.places(range))
-            .map(take)
+            .map(Kept::take)
             .collect()
     }
 
-    pub(super) fn records(&self, range: Range<u64>) -> impl Iterator<Item = &Record> {
-        self.range(range).map(|kept| &kept.record)
+    /// Some entries of `range`, among them all that change the managers.
+    pub(super) fn memberships(&mut self, range: Range<u64>) -> Vec<Taken> {
+        let indexes = self
+            .memberships
+            .iter()
+            .filter(|index| range.contains(index));
+        let indexes: Vec<u64> = indexes.copied().collect();
+        indexes
+            .into_iter()
+            .flat_map(|at| self.entries(at..=at))
+            .collect()
     }
 
-    fn range(&self, range: impl RangeBounds<u64>) -> vec_deque::Iter<'_, Kept> {
+    pub(super) fn range(&self, range: impl RangeBounds<u64>) -> vec_deque::Iter<'_, Kept> {
         self.entries.range(self.places(range))
     }
 
     fn places(&self, range: impl RangeBounds<u64>) -> Range<usize> {
         let first = self.entries.front();
-        let first = first.map_or(0, |kept| kept.record.id.index);
+        let first = first.map_or(0, |kept| kept.id().index);
         let place = |index: u64| {
             let place = usize::try_from(index.saturating_sub(first)).unwrap_or(usize::MAX);
             place.min(self.entries.len())
@@ -279,7 +303,7 @@ impl Held {
         }
         let mut left = bytes;
         let fits = before.rev().take_while(|kept| {
-            let rest = left.checked_sub(kept.bytes as u64);
+            let rest = left.checked_sub(size(kept));
             left = rest.unwrap_or(0);
             rest.is_some()
         });
@@ -292,13 +316,13 @@ impl Held {
         &self,
         range: Range<u64>,
         bytes: usize,
-    ) -> impl Iterator<Item = &Record> {
+    ) -> impl Iterator<Item = LogId> {
         let mut total = 0;
         let first = self.range(range).take_while(move |kept| {
-            total += kept.bytes;
-            total <= bytes.max(kept.bytes)
+            total += size(kept);
+            total <= size(kept).max(bytes as u64)
         });
-        first.map(|kept| &kept.record)
+        first.map(Kept::id)
     }
 
     /// The total size of the entries on disk, in bytes.
@@ -317,32 +341,72 @@ impl Held {
         }
     }
 
-    /// Applies the change. `bytes` is the size of the change on disk. Returns the removed entries,
-    /// so that the caller can free them later. One change can remove a million entries, and freeing
-    /// so many entries is slow.
-    pub(super) fn apply(
-        &mut self,
-        change: Change,
-        bytes: usize,
-    ) -> Result<VecDeque<Kept>, &'static str> {
+    /// Notes where these records are on disk.
+    pub(super) fn note_spots(&mut self, spots: Vec<Spot>) {
+        for spot in spots {
+            let id = spot.id();
+            let kept = self
+                .entries
+                .range_mut(self.places(id.index..=id.index))
+                .next();
+            match kept.filter(|kept| kept.id() == id) {
+                Some(Kept::Recent(recent)) => recent.spot = Some(spot),
+                Some(Kept::Old(old)) => *old = spot,
+                None => continue,
+            }
+            self.written = id.index.saturating_add(1);
+        }
+    }
+
+    /// Frees the oldest durable records, until the rest fit into [`RECENT_BYTES`].
+    pub(super) fn shed(&mut self) {
+        while self.recent_bytes > RECENT_BYTES
+            && let Some(kept) = self.entries.get_mut(self.shed)
+            && kept.id().index < self.written
+        {
+            self.shed += 1;
+            self.recent_bytes -= kept.memory();
+            if let Kept::Recent(recent) = kept
+                && let Some(spot) = recent.spot.take()
+            {
+                *kept = Kept::Old(spot);
+            }
+        }
+    }
+
+    /// Applies the change. Returns the removed entries, so that the caller can free them later. One
+    /// change can remove a million entries, and freeing so many entries is slow.
+    pub(super) fn apply(&mut self, change: Change) -> Result<VecDeque<Kept>, &'static str> {
         let mut gone = VecDeque::new();
         match change {
             Change::Vote(vote) => self.vote = Some(vote),
             Change::Committed(committed) => self.committed = committed,
             Change::Append(record, _) if self.has_purged(record.id.index) => {}
             Change::Append(record, decoded) => {
-                self.fits(record.id.index)?;
-                self.entry_bytes += bytes as u64;
-                self.appended_bytes += bytes as u64;
-                self.entries.push_back(Kept {
+                let index = record.id.index;
+                self.fits(index)?;
+                if decoded
+                    .as_ref()
+                    .is_none_or(|it| matches!(it.payload, EntryPayload::Membership(_)))
+                {
+                    self.memberships.insert(index);
+                }
+                let kept = Kept::Recent(Box::new(Recent {
                     record,
                     decoded,
-                    bytes,
-                });
+                    spot: None,
+                }));
+                self.entry_bytes += size(&kept);
+                self.appended_bytes += size(&kept);
+                self.recent_bytes += kept.memory();
+                self.written = self.written.min(index);
+                self.entries.push_back(kept);
+                self.shed();
             }
             Change::TruncateAfter(index) => {
                 let staying = index.map_or(0, |index| self.range(..=index).len());
                 gone = self.entries.split_off(staying);
+                self.forget(&gone, self.shed.saturating_sub(staying));
             }
             Change::Begin(id) => match self.last_entry() {
                 None => self.note_purged(id),
@@ -354,14 +418,22 @@ impl Held {
                 let purged = self.range(..=id.index).len();
                 let rest = self.entries.split_off(purged);
                 gone = mem::replace(&mut self.entries, rest);
+                self.forget(&gone, self.shed.min(purged));
+                self.memberships.retain(|index| *index > id.index);
             }
         }
-        self.entry_bytes -= gone.iter().map(|kept| kept.bytes as u64).sum::<u64>();
         Ok(gone)
     }
 
+    /// Takes removed entries out of the counts. [`Self::shed`] had passed the first `shed` of them.
+    fn forget(&mut self, gone: &VecDeque<Kept>, shed: usize) {
+        self.shed -= shed;
+        self.recent_bytes -= gone.range(shed..).map(Kept::memory).sum::<usize>();
+        self.entry_bytes -= gone.iter().map(size).sum::<u64>();
+    }
+
     fn last_entry(&self) -> Option<LogId> {
-        self.entries.back().map(|kept| kept.record.id)
+        self.entries.back().map(Kept::id)
     }
 
     fn has_purged(&self, index: u64) -> bool {
@@ -388,15 +460,16 @@ impl Held {
     }
 
     /// The changes that turn an empty log into this log.
-    pub(super) fn changes(&self) -> impl Iterator<Item = Change> {
+    pub(super) fn changes(&self) -> impl Iterator<Item = io::Result<Change>> {
         let vote = self.vote.map(Change::Vote);
         let begin = self.purged.map(Change::Begin);
         let committed = Change::Committed(self.committed);
-        let entries = self.entries.iter();
-        let entries = entries.map(|kept| Change::Append(kept.record.clone(), None));
+        let mut reader = Reader::default();
+        let append = move |kept: &Kept| Ok(Change::Append(reader.record(kept.record())?, None));
         vote.into_iter()
             .chain(begin)
             .chain([committed])
-            .chain(entries)
+            .map(Ok)
+            .chain(self.entries.iter().map(append))
     }
 }

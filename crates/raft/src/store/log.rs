@@ -2,6 +2,7 @@
 
 use std::ops::{Range, RangeBounds};
 use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -11,18 +12,20 @@ use dui_disk::Disk;
 use dui_managers::status::StoreMetrics;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
-use openraft::{OptionalSend, RaftTypeConfig};
+use openraft::{EntryPayload, LogIdOptionExt, OptionalSend, RaftTypeConfig};
 use tokio::sync::futures::Notified;
 
 use super::format::StoreFormat;
 use super::gauge::Gauge;
-use super::held::{Change, Held, Taken};
+use super::held::{Change, Held};
+use super::kept::{Kept, Reader, Taken};
 use super::replace;
 use super::shared::Shared;
 use super::writer::Writer;
 use crate::lock::lock;
 use crate::record::Record;
 use crate::rpc::REQUEST_BYTES;
+use crate::runtime::spawn_blocking;
 use crate::types::{Entry, LogId, Types, Vote};
 
 /// The maximum total size of the records in one request, in bytes. The limit leaves space for the
@@ -51,11 +54,44 @@ struct Owner {
     /// The disk that stores the log. `None` for an in-memory store.
     disk: Option<Arc<dyn Disk>>,
     gauge: Gauge,
+    /// See [`LogStore::unreadable`].
+    unreadable: AtomicU64,
     /// See [`LogStore::offer`].
     offered: Mutex<Vec<Weak<Vec<Record>>>>,
     /// In simulations, the writer has no thread and is stored here.
     #[cfg(feature = "simulation")]
     writer: Mutex<Option<Writer>>,
+}
+
+/// The committed records that a start applies again.
+pub(crate) struct Replay {
+    pub(crate) last: Option<LogId>,
+    /// Some of the records, among them all that change the managers.
+    pub(crate) memberships: Vec<Entry>,
+    records: Vec<Taken>,
+}
+
+impl Replay {
+    /// Reads the records one by one. This blocks.
+    pub(crate) fn records(self) -> impl Iterator<Item = io::Result<Entry>> {
+        decode(self.records)
+    }
+}
+
+/// Runs `read`, on another thread if it needs the disk.
+async fn fetch<T: Send + 'static>(
+    needs_disk: bool,
+    read: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    match needs_disk {
+        true => spawn_blocking(read).await?,
+        false => read(),
+    }
+}
+
+fn decode(records: Vec<Taken>) -> impl Iterator<Item = io::Result<Entry>> {
+    let mut reader = Reader::default();
+    records.into_iter().map(move |taken| reader.entry(taken))
 }
 
 impl LogStore {
@@ -83,6 +119,7 @@ impl LogStore {
             disk: Some(disk),
             gauge,
             offered: Mutex::default(),
+            unreadable: AtomicU64::default(),
             #[cfg(feature = "simulation")]
             writer: Mutex::new(None),
         };
@@ -104,26 +141,53 @@ impl LogStore {
 
     /// Returns the records from `index` up to the last record that is known to be
     /// committed.
-    pub(crate) fn committed_from(&self, index: u64) -> Vec<Arc<Entry>> {
-        let committed = |held: &mut Held| {
-            let last = held.committed()?.index;
-            Some(held.entries(index..=last))
-        };
-        // If this fails, openraft reads the remaining records, and gets the error.
-        let taken = self
-            .0
+    pub(crate) fn committed_from(&self, index: u64) -> io::Result<Replay> {
+        let (last, memberships, records) = self.0.shared.read(|held| {
+            let range = index..held.committed().next_index();
+            let last = held.range(range.clone()).next_back().map(Kept::id);
+            (last, held.memberships(range.clone()), held.entries(range))
+        })?;
+        let memberships = decode(memberships).collect::<io::Result<_>>()?;
+        Ok(Replay {
+            last,
+            memberships,
+            records,
+        })
+    }
+
+    /// Fails the store, so that it is opened again and its damage is found.
+    fn refuse(&self, error: &io::Error) -> io::Error {
+        self.0
             .shared
-            .read(committed)
-            .ok()
-            .flatten()
-            .into_iter()
-            .flatten();
-        taken.map_while(|entry| entry.decode().ok()).collect()
+            .refuse("an old record cannot be read", error)
+            .error()
+    }
+
+    /// Notes that a record before `end` cannot be sent. If a snapshot can replace it, this manager goes
+    /// on: the follower may be needed for the majority that would repair it.
+    fn note_unreadable(&self, first: u64, end: u64, error: &io::Error) {
+        let committed = self.0.shared.look(Held::committed).next_index();
+        let end = end.min(committed);
+        if first >= end {
+            self.refuse(error);
+        } else if self.0.unreadable.fetch_max(end, Ordering::Relaxed) < end {
+            tracing::warn!(
+                target: "dui",
+                event = "managers_log_unreadable",
+                %error,
+                remedy = "a snapshot replaces these records; check the disk",
+            );
+        }
+    }
+
+    /// The records before this index must be purged, because some of them cannot be read.
+    pub(crate) fn unreadable(&self) -> u64 {
+        self.0.unreadable.load(Ordering::Relaxed)
     }
 
     /// The handle for a group's openraft. It differs in two ways:
     ///
-    /// - It gives only [outlines](Record::outline) to the replication. The network then sends the
+    /// - It gives only *outlines*, entries with just an id, to the replication. The network sends the
     ///   [records](Self::records), so no entry is cloned or encoded again.
     /// - It does not tell that the stored vote has won its election. openraft would grant that leader
     ///   a new lease at the start, to protect reads that we do not have. After a restart of all
@@ -133,23 +197,29 @@ impl LogStore {
     }
 
     /// The records with the ids of these consecutive entries. `None` if one has left the log.
-    pub(crate) fn records(&self, outlines: &[Entry]) -> Option<Vec<Record>> {
+    pub(crate) async fn records(&self, outlines: &[Entry]) -> Option<Vec<Record>> {
         let first = outlines.first().map_or(0, |entry| entry.log_id.index);
-        let indexes = first..first + outlines.len() as u64;
+        let end = first + outlines.len() as u64;
         let records: Vec<_> = self
             .0
             .shared
-            .look(|held| held.records(indexes).cloned().collect());
+            .look(|held| held.range(first..end).map(Kept::record).collect());
+        let (needs_disk, mut reader) = (records.iter().any(Result::is_err), Reader::default());
+        let read = move || records.into_iter().map(|it| reader.record(it)).collect();
+        let records: Vec<Record> = fetch(needs_disk, read)
+            .await
+            .inspect_err(|error| self.note_unreadable(first, end, error))
+            .ok()?;
         let ids = outlines.iter().map(|entry| entry.log_id);
         ids.eq(records.iter().map(|it| it.id)).then_some(records)
     }
 
     /// Whether the records with these indexes have more than this size together.
     pub(crate) fn exceeds(&self, indexes: Range<u64>, bytes: usize) -> bool {
-        let spend = |left: usize, record: &Record| left.checked_sub(record.bytes.len());
+        let spend = |left: usize, kept: &Kept| left.checked_sub(kept.len());
         self.0
             .shared
-            .look(|held| held.records(indexes).try_fold(bytes, spend).is_none())
+            .look(|held| held.range(indexes).try_fold(bytes, spend).is_none())
     }
 
     /// Offers consecutive records from a leader. If openraft appends their entries while the result
@@ -318,13 +388,9 @@ impl RaftLogReader<Types> for LogStore {
         RB: RangeBounds<u64> + Clone + fmt::Debug + OptionalSend,
     {
         let entries = self.0.shared.read(|held| held.entries(range))?;
-        let decode = |entry: Taken| {
-            entry
-                .decode()
-                .map(Arc::unwrap_or_clone)
-                .map_err(io::Error::other)
-        };
-        entries.into_iter().map(decode).collect()
+        let needs_disk = entries.iter().any(|it| matches!(it, Taken::Old(_)));
+        let read = fetch(needs_disk, || decode(entries).collect()).await;
+        read.map_err(|error| self.refuse(&error))
     }
 
     /// Returns the first records of `start..end`, up to the size limit of one request to another
@@ -332,7 +398,11 @@ impl RaftLogReader<Types> for LogStore {
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let outlines: Vec<_> = self.0.shared.read(|held| {
             let first = held.first_records(start..end, RECORDS_BYTES);
-            first.map(Record::outline).collect()
+            let outline = |log_id| Entry {
+                log_id,
+                payload: EntryPayload::Blank,
+            };
+            first.map(outline).collect()
         })?;
         match outlines.last() {
             Some(last) if self.1 == User::Any => {

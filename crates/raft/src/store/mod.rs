@@ -1,8 +1,7 @@
 //! Store: the durable log and vote of a manager in a Raft group.
 //!
-//! The log entries are kept in memory, and all reads use this copy. The disk is needed only to
-//! restore the entries after a restart. So the files are just a sequence of changes, without an
-//! index:
+//! Memory has the recent entries, and knows where the older ones are on disk. So the files are just
+//! a sequence of changes, without an index:
 //!
 //! ```text
 //!   log-0000000007.full   changes. The file is removed when all of its entries are purged
@@ -36,12 +35,14 @@ mod file;
 mod format;
 mod gauge;
 mod held;
+mod kept;
 mod log;
 mod purged;
 mod replace;
 mod restore;
 mod shared;
 mod snapshots;
+mod spool;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -63,12 +64,14 @@ pub use error::{LogFault, StoreError};
 use file::{Prepared, files_in};
 use held::Held;
 pub use log::LogStore;
+pub(crate) use log::Replay;
 pub(crate) use replace::replace;
 use replace::{BARRIER, CONDEMNED};
 use restore::Restored;
 pub(crate) use restore::remains;
 pub use snapshots::Snapshots;
 pub(crate) use snapshots::{Pieces, SNAPSHOT_BYTES_MAX, SYNC_BYTES};
+pub(crate) use spool::Spool;
 use writer::Writer;
 
 /// The store begins the next log file only after the current file exceeds this size in bytes.
@@ -197,7 +200,7 @@ fn write_anew(
     let newest = files_in(&names).into_keys().next_back();
     let log = Restored {
         format,
-        ..Restored::in_one_file(held, newest.unwrap_or(0) + 1)
+        ..Restored::in_one_file(held, newest.unwrap_or(0) + 1).map_err(failed_at(dir))?
     };
     go_on(disk, dir, &names, log, FILE_BYTES_MIN)
 }
@@ -252,7 +255,7 @@ pub fn open_on(disk: Arc<dyn Disk>, dir: &Path, file_bytes_min: u64) -> Result<O
             what: "the log that belongs to it is missing",
         });
     } else {
-        Restored::in_one_file(Held::default(), 1)
+        Restored::in_one_file(Held::default(), 1).map_err(failed_at(dir))?
     };
     if names.iter().any(|name| name == BARRIER) {
         log.held.barrier = Some(replace::read_barrier(&*disk, dir)?);
@@ -265,7 +268,7 @@ fn go_on(
     disk: Arc<dyn Disk>,
     dir: &Path,
     names: &[String],
-    log: Restored,
+    mut log: Restored,
     file_bytes_min: u64,
 ) -> Result<Opened, StoreError> {
     let failed = failed_at(dir);
@@ -290,7 +293,8 @@ fn go_on(
     // rename.
     let newest = Prepared::write(&*disk, &log.format, log.kind, log.number, &log.bodies);
     let newest = newest.and_then(|prepared| prepared.publish(&*disk));
-    let newest = newest.map_err(failed)?;
+    let mut newest = newest.map_err(failed)?;
+    log.note_rewritten(&mut newest.spots).map_err(failed)?;
     let needed = log.number - log.older.len() as u64..=log.number;
     let is_useless = |name: &str| match file::number_of(name) {
         Some(number) => !needed.contains(&number),

@@ -4,8 +4,10 @@
 //! Syncs and requests must not wait that long.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
-use super::held::Kept;
+use super::kept::Kept;
+use crate::runtime::spawn_blocking;
 
 /// The function `free` yields to other tasks each time that it has freed this many bytes.
 const SLICE_BYTES: usize = 32 << 10;
@@ -16,13 +18,22 @@ pub(super) fn free(entries: VecDeque<Kept>) {
         return;
     }
     tokio::spawn(async move {
-        let mut bytes = 0;
+        let (mut bytes, mut files) = (0, Vec::new());
         for kept in entries {
-            bytes += kept.bytes;
+            if let Some(file) = kept.file()
+                && files.last().is_none_or(|last| !Arc::ptr_eq(last, file))
+            {
+                files.push(file.clone());
+            }
+            bytes += size_of::<Kept>() + kept.memory();
             if bytes >= SLICE_BYTES {
                 bytes = 0;
                 tokio::task::yield_now().await;
             }
+        }
+        // The system frees the blocks of a removed file when it is closed, and that takes long.
+        if !files.is_empty() {
+            let _ = spawn_blocking(|| drop(files)).await;
         }
     });
 }

@@ -66,7 +66,7 @@ pub(crate) fn replace(
         }
     }
     write_barrier(disk, barrier)?;
-    let bodies = bodies_of(&Held::behind(barrier));
+    let bodies = bodies_of(&Held::behind(barrier))?;
     Prepared::write(disk, &StoreFormat::of(version.0), WHOLE, 1, &bodies)?.publish(disk)?;
     disk.remove(CONDEMNED)?;
     disk.sync_names()?;

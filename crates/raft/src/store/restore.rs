@@ -5,16 +5,19 @@
 //! obsolete.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use dui_disk::{Disk, ReadError};
+use dui_disk::placed::after_frame;
+use dui_disk::{Disk, HEADER_BYTES, ReadError};
 
 use super::end::End;
 use super::error::{StoreError, failed_at};
 use super::file::{self, FORMAT, WHOLE};
 use super::format::StoreFormat;
 use super::held::{Change, Held};
+use super::kept::{Spot, Spots};
 use super::writer::{Older, bodies_of};
 use crate::bugs::CopyBug;
 use crate::types::Entry;
@@ -36,15 +39,26 @@ pub(super) struct Restored {
 impl Restored {
     /// A log that is in memory, but not on disk yet. It will be written to one new file with this
     /// sequence number.
-    pub(super) fn in_one_file(held: Held, number: u64) -> Self {
-        Self {
-            bodies: bodies_of(&held),
+    pub(super) fn in_one_file(held: Held, number: u64) -> io::Result<Self> {
+        Ok(Self {
+            bodies: bodies_of(&held)?,
             held,
             older: VecDeque::new(),
             number,
             kind: WHOLE,
             format: StoreFormat::default(),
+        })
+    }
+
+    /// Notes the spots of the records in the newest file, after that file has been rewritten.
+    pub(super) fn note_rewritten(&mut self, spots: &mut Spots) -> io::Result<()> {
+        let mut frame = HEADER_BYTES as u64;
+        for body in self.bodies.drain(..) {
+            let found = read_frame(&body, &mut frame, spots, |_| Ok(()));
+            self.held.note_spots(found.map_err(io::Error::other)?);
         }
+        self.held.shed();
+        Ok(())
     }
 
     /// Reads the log from its files. `names` maps each sequence number to a file name.
@@ -85,13 +99,16 @@ impl Restored {
         let end = End::read(disk).map_err(failed_at(dir))?;
         while let Some((number, name, kind, mut frames)) = files.pop() {
             let is_newest = number == newest;
+            let mut spots = Spots::of(disk, name, frames.header().salt);
+            let mut frame = frames.offset();
             let read = file::read(&mut frames, is_newest, |body| {
                 if is_newest {
                     log.bodies.push(body.to_vec());
                 }
-                Change::decode_each(body, |change, bytes| {
-                    log.held.apply(change, bytes).map(drop)
-                })
+                let apply = |change| log.held.apply(change).map(drop);
+                let found = read_frame(body, &mut frame, &mut spots, apply)?;
+                log.held.note_spots(found);
+                Ok(())
             });
             let torn = read.map_err(|error| failed(name, error))?;
             if is_newest && Some((number, frames.offset())) < end && !CopyBug::TrustedTail.is_made()
@@ -117,9 +134,29 @@ impl Restored {
     }
 }
 
+/// Passes each change of the frame at `offset` to `take`, and moves `offset` to the next frame.
+/// Returns the spots of the frame's records.
+fn read_frame(
+    body: &[u8],
+    offset: &mut u64,
+    spots: &mut Spots,
+    mut take: impl FnMut(Change) -> Result<(), &'static str>,
+) -> Result<Vec<Spot>, &'static str> {
+    let (mut end, mut found) = (0, Vec::new());
+    Change::decode_each(body, |change, bytes| {
+        end += bytes;
+        if let Change::Append(record, _) = &change {
+            found.extend(spots.at(record.id, *offset, end, record.bytes.len()));
+        }
+        take(change)
+    })?;
+    *offset = after_frame(*offset, body);
+    Ok(found)
+}
+
 /// Reads what it can of a damaged log: the records by their index, and the last index that is known
 /// to be committed. Each file is read up to its first damage, so the records can have gaps.
-pub(crate) fn remains(disk: &dyn Disk) -> std::io::Result<(BTreeMap<u64, Arc<Entry>>, u64)> {
+pub(crate) fn remains(disk: &dyn Disk) -> io::Result<(BTreeMap<u64, Arc<Entry>>, u64)> {
     let (mut records, mut committed) = (BTreeMap::new(), 0);
     for name in file::files_in(&disk.list()?).values() {
         let mut take = |change, _| {

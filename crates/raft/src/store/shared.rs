@@ -21,6 +21,7 @@ use tokio::time::Instant;
 use super::error::remedy;
 use super::format::StoreFormat;
 use super::held::{Change, Encoded, Held};
+use super::kept::Spot;
 use super::purged;
 use crate::bugs::Bug;
 use crate::lock::lock;
@@ -198,7 +199,7 @@ impl Shared {
             state.last_frame();
             self.wake_writer();
         }
-        let applied = state.held.apply(Change::Committed(committed), 0);
+        let applied = state.held.apply(Change::Committed(committed));
         applied.map(drop).map_err(refused)
     }
 
@@ -256,7 +257,7 @@ impl Shared {
                     state.auth_records.insert(record.id.index);
                 }
             }
-            purged::free(state.held.apply(change, length).map_err(refused)?);
+            purged::free(state.held.apply(change).map_err(refused)?);
             if self.durable {
                 let frame = state.frame_for(length);
                 frame.push(encoded);
@@ -404,9 +405,10 @@ impl Shared {
         }
     }
 
-    /// Updates the metrics after a frame has become durable.
-    pub(super) fn note_written(&self, records: u64, bytes: u64, sync: Duration) {
+    /// Called after a frame has become durable.
+    pub(super) fn note_written(&self, records: u64, spots: Vec<Spot>, bytes: u64, sync: Duration) {
         let mut state = lock(&self.state);
+        state.held.note_spots(spots);
         state.waiting_since = Some(Instant::now());
         let counts = &mut state.counts;
         counts.records += records;
@@ -423,16 +425,20 @@ impl Shared {
     }
 
     /// Marks the store as failed. From now on, the store refuses all changes and reads.
-    pub(super) fn fail(&self, what: &str, error: &io::Error) -> Failure {
+    pub(super) fn refuse(&self, what: &str, error: &io::Error) -> Failure {
         let remedy = remedy(error);
         let failure = Failure {
             kind: error.kind(),
             reason: format!("{}: {what}: {error}; {remedy}", self.place),
         };
-        let mut state = lock(&self.state);
-        let queued = mem::take(&mut state.queue);
-        state.failed = Some(failure.clone());
-        drop(state);
+        lock(&self.state).failed = Some(failure.clone());
+        failure
+    }
+
+    /// Like [`Self::refuse`], and fails the queued changes too, because the writer ends.
+    pub(super) fn fail(&self, what: &str, error: &io::Error) -> Failure {
+        let failure = self.refuse(what, error);
+        let queued = mem::take(&mut lock(&self.state).queue);
         for frame in queued {
             frame.complete(Some(&failure));
         }

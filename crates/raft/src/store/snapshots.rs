@@ -22,8 +22,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use dui_disk::{
-    Disk, Format, Frames, HEADER_BYTES, Header, ReadError, Reader, SPARE_BYTES, Wrong, frame_head,
-    is_full, leave_space, unfinished,
+    Disk, DiskFile, Format, Frames, HEADER_BYTES, Header, ReadError, Reader, SPARE_BYTES, Wrong,
+    frame_head, is_full, leave_space, unfinished,
 };
 use dui_managers::version::ClusterVersion;
 
@@ -36,6 +36,8 @@ use crate::lock::lock;
 pub(super) const NAME: &str = "snapshot";
 /// The base name of the temporary file for a snapshot from another manager.
 const RECEIVED: &str = "received";
+/// The beginning of the name of a [spool](super::spool).
+pub(super) const ARRIVING: &str = "arriving-";
 const FORMAT: Format = Format {
     magic: *b"duisnap\0",
     version: ClusterVersion::NEWEST.0,
@@ -168,6 +170,15 @@ impl Snapshots {
         &self.attempts
     }
 
+    /// The error for a record after the snapshot that cannot be read.
+    pub(crate) fn unreadable(&self, source: io::Error) -> StoreError {
+        let path = match &*self.place {
+            Place::Memory(_) => PathBuf::new(),
+            Place::Disk { dir, .. } => dir.clone(),
+        };
+        StoreError::Io { path, source }
+    }
+
     /// The error for a snapshot whose checksums are right, but which cannot be decoded.
     pub(crate) fn damaged(&self, what: &'static str) -> StoreError {
         let file = match &*self.place {
@@ -252,6 +263,46 @@ impl Snapshots {
         Ok(())
     }
 
+    /// Like [`Self::prepare`], for a snapshot that is in the file `name` already.
+    pub(super) fn adopt(&self, index: u64, name: &str, file: &mut Writing) -> io::Result<()> {
+        // Format 1 has no frames, so `save` writes it anew.
+        if self.format.is_first() {
+            return Ok(());
+        }
+        let mut prepared = lock(&self.prepared);
+        self.attempt(|disk| {
+            let bytes = file.finish(&self.format.of_file(FORMAT))?;
+            disk.rename(name, &unfinished(RECEIVED))?;
+            *prepared = Some(Prepared { index, bytes });
+            Ok(())
+        })
+    }
+
+    pub(super) fn disk(&self) -> Option<&Arc<dyn Disk>> {
+        match &*self.place {
+            Place::Disk { disk, .. } => Some(disk),
+            Place::Memory(_) => None,
+        }
+    }
+
+    /// Does a part of the work on a snapshot. An error counts as a failed attempt to save it.
+    pub(super) fn attempt<T>(
+        &self,
+        work: impl FnOnce(&dyn Disk) -> io::Result<T>,
+    ) -> io::Result<T> {
+        let (Place::Disk { disk, dir }, false) = (&*self.place, self.is_closing()) else {
+            return Err(closed());
+        };
+        let done = work(&**disk).map_err(|error| match is_full(&error) {
+            true => with_needed_space(&error, &**disk, self.bytes()),
+            false => error,
+        });
+        if done.is_err() {
+            self.note(dir, &done);
+        }
+        done
+    }
+
     /// Removes the prepared snapshot with this index, if it was not saved.
     pub(crate) fn drop_prepared(&self, index: u64) {
         let mut prepared = lock(&self.prepared);
@@ -285,7 +336,7 @@ impl Snapshots {
     }
 
     /// Records the result of an attempt to save a snapshot.
-    fn note(&self, dir: &Path, saved: &io::Result<u64>) {
+    fn note<T>(&self, dir: &Path, saved: &io::Result<T>) {
         self.attempts.note(match saved {
             // The save was stopped by `close`, and not by a disk error. So do not record a
             // failed attempt.
@@ -329,7 +380,7 @@ fn with_needed_space(error: &io::Error, disk: &dyn Disk, bytes: u64) -> io::Erro
 
 /// Whether a file with this name belongs to the snapshots.
 pub(super) fn is_own(name: &str) -> bool {
-    [NAME, RECEIVED].contains(&name)
+    [NAME, RECEIVED].contains(&name) || name.starts_with(ARRIVING)
 }
 
 // --- writing ---
@@ -390,34 +441,62 @@ fn write_file(
     name: &str,
     pieces: impl Iterator<Item = io::Result<Vec<u8>>>,
 ) -> io::Result<u64> {
-    let salt = salt();
-    let mut file = disk.create(name)?;
-    let mut end = HEADER_BYTES as u64;
-    let mut synced = end;
+    let mut file = Writing::begin(disk, name)?;
     for piece in pieces {
-        for body in piece?.chunks(FRAME_BYTES) {
-            for bytes in [&frame_head(salt, end, body), body] {
-                file.write_at(bytes, end)?;
-                end += bytes.len() as u64;
+        file.push(disk, &piece?)?;
+    }
+    file.finish(format)
+}
+
+/// A snapshot file that has no header yet.
+#[derive(Debug)]
+pub(super) struct Writing {
+    pub(super) file: Box<dyn DiskFile>,
+    pub(super) salt: u128,
+    pub(super) end: u64,
+    synced: u64,
+}
+
+impl Writing {
+    pub(super) fn begin(disk: &dyn Disk, name: &str) -> io::Result<Self> {
+        let end = HEADER_BYTES as u64;
+        Ok(Self {
+            file: disk.create(name)?,
+            salt: salt(),
+            end,
+            synced: end,
+        })
+    }
+
+    pub(super) fn push(&mut self, disk: &dyn Disk, piece: &[u8]) -> io::Result<()> {
+        for body in piece.chunks(FRAME_BYTES) {
+            for bytes in [&frame_head(self.salt, self.end, body), body] {
+                self.file.write_at(bytes, self.end)?;
+                self.end += bytes.len() as u64;
             }
-            if end - synced >= SYNC_BYTES {
-                file.sync()?;
-                // Only a restart reads the file. The next pieces can use the same pages of memory.
-                file.uncache(end);
-                synced = end;
+            if self.end - self.synced >= SYNC_BYTES {
+                self.file.sync()?;
+                // The next pieces can use the same pages of memory.
+                self.file.uncache(self.end);
+                self.synced = self.end;
                 leave_space(disk)?;
             }
         }
+        Ok(())
     }
-    let header = Header {
-        kind: KIND,
-        number: NUMBER,
-        mark: end,
-        salt,
-    };
-    file.write_at(&header.encode(format), 0)?;
-    file.sync()?;
-    Ok(end)
+
+    /// Returns the size of the file.
+    fn finish(&mut self, format: &Format) -> io::Result<u64> {
+        let header = Header {
+            kind: KIND,
+            number: NUMBER,
+            mark: self.end,
+            salt: self.salt,
+        };
+        self.file.write_at(&header.encode(format), 0)?;
+        self.file.sync()?;
+        Ok(self.end)
+    }
 }
 
 // --- reading ---

@@ -29,7 +29,7 @@ const SEALED_BYTES: usize = 1 << 20;
 /// value of `FILES` is a compromise. The writer checks after each sync that all files exist, so
 /// there must be few files. The newest file is rewritten at startup, so each file must be small.
 const FILES: u64 = 8;
-/// Only a restart reads the files. So they leave the page cache in steps of this size, and later
+/// The files are rarely read. So they leave the page cache in steps of this size, and later
 /// frames can use the same pages of memory.
 const CACHED_BYTES: u64 = 1 << 20;
 /// The writer checks that its files exist. If this check fails, the writer pauses this long before
@@ -73,21 +73,21 @@ impl Older {
 type Failed = (&'static str, io::Error);
 
 /// Encodes `held` as a sequence of changes, and splits the changes into frame bodies.
-pub(super) fn bodies_of(held: &Held) -> Vec<Vec<u8>> {
+pub(super) fn bodies_of(held: &Held) -> io::Result<Vec<Vec<u8>>> {
     let mut bodies = vec![Vec::new()];
     for change in held.changes() {
         let last = bodies.len() - 1;
         // If the change would make the frame exceed `SEALED_BYTES`, begin a new frame. An empty
         // frame accepts a change of any size.
         let mut bytes = Vec::new();
-        change.encode(&mut bytes);
+        change?.encode(&mut bytes);
         if !bodies[last].is_empty() && bodies[last].len() + bytes.len() > SEALED_BYTES {
             bodies.push(bytes);
         } else {
             bodies[last].extend_from_slice(&bytes);
         }
     }
-    bodies
+    Ok(bodies)
 }
 
 impl Writer {
@@ -196,7 +196,8 @@ impl Writer {
                 .map_err(|error| ("writing failed", error))?;
         }
         let bytes = self.file.appender.end() - before;
-        shared.note_written(frame.records, bytes, began.elapsed());
+        let spots = Encoded::spots(&frame.body, before, &mut self.file.spots);
+        shared.note_written(frame.records, spots, bytes, began.elapsed());
         Ok(())
     }
 
@@ -227,7 +228,8 @@ impl Writer {
     /// for the new file, the log continues in the current file.
     fn begin_next(&mut self, held: &Held, shared: &Shared) -> Result<(), Failed> {
         let what = "the next file of the log cannot be made";
-        let (number, bodies) = (self.file.header.number + 1, bodies_of(held));
+        let number = self.file.header.number + 1;
+        let bodies = bodies_of(held).map_err(|e| (what, e))?;
         let prepared = match Prepared::write(&*self.disk, &shared.format, NEXT, number, &bodies) {
             Ok(prepared) => prepared,
             Err(error) if is_full(&error) || is_out_of_files(&error) => {

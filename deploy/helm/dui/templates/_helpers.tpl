@@ -223,7 +223,7 @@ spec:
         {{- toYaml .of.resources | nindent 8 }}
         {{- if and $isDefault (not $hasOwnMemory) }}
         limits:
-          memory: 2Gi
+          memory: 1536Mi
         {{- end }}
       securityContext:
         allowPrivilegeEscalation: false

@@ -44,6 +44,20 @@ fn whole(parts: [&[u8]; 2]) -> Result<Option<Vec<Vec<u8>>>, &'static str> {
     Ok(Some(parts.map(<[u8]>::to_vec).into()))
 }
 
+impl Parts {
+    fn take_pieces(
+        &self,
+        from: NodeId,
+        vote: &Vote,
+        meta: &SnapshotMeta,
+        part: SnapshotPart,
+    ) -> Result<Option<Vec<Vec<u8>>>, &'static str> {
+        Ok(self
+            .take(from, vote, meta, part)?
+            .map(|it| it.pieces.clone()))
+    }
+}
+
 /// A manager that receives snapshots.
 #[derive(Default)]
 struct Follower {
@@ -81,7 +95,7 @@ impl Transport for Follower {
             Request::SnapshotPart(..) if self.old => Err(("bad_call", "an unknown call")),
             Request::SnapshotPart(..) if !self.installed.lock().unwrap().is_empty() => Ok(None),
             Request::SnapshotPart(vote, meta, part) => {
-                let taken = self.parts.take(ANN, &vote, &meta, part);
+                let taken = self.parts.take_pieces(ANN, &vote, &meta, part);
                 taken.map_err(|why| ("bad_part", why))
             }
             other => panic!("{other:?}"),
@@ -232,7 +246,7 @@ async fn after_a_lost_part_the_sender_resumes() {
 #[tokio::test]
 async fn a_part_that_arrives_again_is_confirmed_and_changes_nothing() {
     let parts = Parts::default();
-    let take = |part| parts.take(ANN, &vote(), &SnapshotMeta::default(), part);
+    let take = |part| parts.take_pieces(ANN, &vote(), &SnapshotMeta::default(), part);
     for (offset, bytes) in [(0, b"ab"), (2, b"cd"), (2, b"cd"), (0, b"ab")] {
         assert_eq!(take(part(1, offset, bytes)), Ok(None));
     }
@@ -243,7 +257,7 @@ async fn a_part_that_arrives_again_is_confirmed_and_changes_nothing() {
 async fn a_part_out_of_its_place_is_refused_and_changes_nothing() {
     let parts = Parts::default();
     let meta = SnapshotMeta::default();
-    let take = |part| parts.take(ANN, &vote(), &meta, part);
+    let take = |part| parts.take_pieces(ANN, &vote(), &meta, part);
     take(part(1, 3, b"def")).unwrap_err();
     assert_eq!(take(part(1, 0, b"abc")), Ok(None));
     for wrong in [
@@ -254,7 +268,7 @@ async fn a_part_out_of_its_place_is_refused_and_changes_nothing() {
         take(wrong).unwrap_err();
     }
     let later = Vote::new_committed(4, RaftId(ANN));
-    let of_another_term = parts.take(ANN, &later, &meta, part(1, 3, b"xyz."));
+    let of_another_term = parts.take_pieces(ANN, &later, &meta, part(1, 3, b"xyz."));
     of_another_term.unwrap_err();
     assert_eq!(take(part(1, 3, b"def.")), whole([b"abc", b"def."]));
     take(part(1, 3, b"def.")).unwrap_err();
@@ -266,7 +280,7 @@ async fn the_parts_of_two_senders_do_not_mix() {
     let meta = SnapshotMeta::default();
     let take = |from, part| {
         let vote = Vote::new_committed(3, RaftId(from));
-        parts.take(from, &vote, &meta, part)
+        parts.take_pieces(from, &vote, &meta, part)
     };
     assert_eq!(take(ANN, part(1, 0, b"abc")), Ok(None));
     assert_eq!(take(BO, part(1, 0, b"123")), Ok(None));
@@ -278,7 +292,7 @@ async fn the_parts_of_two_senders_do_not_mix() {
 async fn snapshots_under_way_are_bounded_in_bytes_and_time() {
     let parts = Parts::up_to(8);
     let meta = SnapshotMeta::default();
-    let take = |from, part| parts.take(from, &vote(), &meta, part);
+    let take = |from, part| parts.take_pieces(from, &vote(), &meta, part);
     assert_eq!(take(ANN, part(1, 0, b"abcd")), Ok(None));
     assert_eq!(take(BO, part(1, 0, b"1234")), Ok(None));
     assert_eq!(take(BO, part(1, 4, b"5")), Err("the snapshot is too large"));

@@ -41,7 +41,7 @@ fn other_tasks_and_the_writer_go_on_while_purged_entries_are_freed() {
             let last = history.now().last().unwrap();
             log.save_committed(Some(last)).await.unwrap();
             let entries = log.try_get_log_entries(..).await.unwrap();
-            let records = log.records(&entries).unwrap();
+            let records = log.records(&entries).await.unwrap();
             let left = || records.iter().filter(|it| !it.bytes.is_unique()).count();
             log.purge(last).await.unwrap();
             log.close();

@@ -5,11 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_kv::{Change, PutRequest};
 use dui_managers::bootstrap::Decision;
 use dui_managers::ids::{ClusterId, ManagerKind};
 use dui_managers::state::{Command, ViewMember};
 use futures_util::future::join_all;
 use openraft::storage::RaftLogStorage;
+use tokio::time::timeout;
 
 use super::cluster::{ALL, Cluster, until};
 use super::slow::NoPeers;
@@ -125,4 +127,79 @@ async fn a_log_of_many_records_is_replaced_by_a_snapshot_but_for_the_last_thousa
     let last = log.get_log_state().await.unwrap().last_log_id.unwrap();
     assert!(last.index - purged.index >= 1_000);
     group.stop().await;
+}
+
+#[tokio::test]
+async fn a_manager_gives_up_its_entries_for_a_large_snapshot_but_a_crash_brings_them_back() {
+    let (cluster, leader) = Cluster::led().await;
+    let away = ALL.into_iter().find(|id| *id != leader).unwrap();
+    let put = |key: &str| {
+        Command::Kv(dui_kv::Command {
+            now_ms: 0,
+            change: Some(Change::Put(PutRequest {
+                key: key.into(),
+                value: vec![7; 10_000],
+                ..PutRequest::default()
+            })),
+        })
+    };
+    let group = || cluster.group(away).unwrap();
+    let count = async || {
+        group()
+            .full_copy()
+            .await
+            .unwrap()
+            .state
+            .kv()
+            .records()
+            .len()
+    };
+    cluster.write(put("old")).await;
+    cluster.settled().await;
+    cluster.cut(away);
+    let leader = cluster.group(cluster.write(put("new")).await).unwrap();
+    write_many(&leader).await;
+    until("the start is purged", || leader.stopped().log.purged()).await;
+
+    cluster.heal();
+    let mut agreed = group().agreed();
+    let emptied = timeout(Duration::from_secs(60), agreed.wait_for(|it| it.is_emptied));
+    assert_eq!(emptied.await.unwrap().unwrap().state.kv().records(), []);
+    assert!(group().entries().is_none());
+    cluster.cut(away);
+    cluster.kill(away).await;
+    cluster.start(away).await;
+    assert_eq!(count().await, 1);
+
+    cluster.heal();
+    cluster.settled().await;
+    assert_eq!(count().await, 2);
+    assert!(
+        !cluster
+            .disk(away)
+            .names()
+            .iter()
+            .any(|name| name.starts_with("arriving"))
+    );
+    for group in cluster.groups() {
+        group.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn a_leader_that_cannot_read_an_old_record_sends_a_snapshot() {
+    let (cluster, id) = Cluster::led().await;
+    let away = ALL.into_iter().find(|other| *other != id).unwrap();
+    cluster.stop(away).await;
+    let leader = cluster.group(id).unwrap();
+    write(&leader, 10, 10_000).await;
+    cluster
+        .disk(id)
+        .rot(&super::super::file::name_of(1), |bytes| bytes[50_000] ^= 1);
+    cluster.start(away).await;
+    assert_eq!(cluster.settled().await, id);
+    assert!(cluster.disk(away).names().contains(&"snapshot".into()));
+    for group in cluster.groups() {
+        group.stop().await;
+    }
 }

@@ -36,6 +36,7 @@ use openraft::type_config::alias::OneshotReceiverOf;
 use openraft::{EntryPayload, StorageError};
 
 use super::held::{Change, Held};
+use super::kept::Kept;
 use super::{LogStore, Opened, Snapshots, StoreError, open_on};
 use crate::codec::encode_entry;
 use crate::state_machine::StateMachine;
@@ -455,10 +456,14 @@ fn removed_entries_are_not_freed_while_the_log_is_locked() {
         let mut held = Held::default();
         for index in 5..10 {
             let append = Change::append(entry(1, index, 1), None);
-            held.apply(append, 1).unwrap();
+            held.apply(append).unwrap();
         }
-        let gone = held.apply(change, 0).unwrap();
-        assert_eq!((gone.len() as u64, held.entry_bytes()), (count, 5 - count));
+        let each = held.entry_bytes() / 5;
+        let gone = held.apply(change).unwrap();
+        assert_eq!(
+            (gone.len() as u64, held.entry_bytes()),
+            (count, (5 - count) * each)
+        );
     }
 }
 
@@ -491,4 +496,27 @@ fn a_closed_store_refuses_writes_and_answers_reads() {
         assert_eq!(error.to_string(), "the managers' log is closed");
         assert_eq!(log.read_vote().await.unwrap(), Some(vote(1)));
     });
+}
+
+#[test]
+fn old_records_are_only_on_disk_and_their_damage_fails_the_store() {
+    for restarts in [false, true] {
+        let disk = Memory::default();
+        block_on(async {
+            let mut log = open_with(&disk, u64::MAX).unwrap().log;
+            let history = live(&mut log, &vec![Step::Append(2, 500); 50]).await;
+            if restarts {
+                drop(log);
+                log = open_with(&disk, u64::MAX).unwrap().log;
+            }
+            let memory: usize = log.held().range(..).map(Kept::memory).sum();
+            assert!(memory < 4_000 && size_of::<Kept>() == 32, "{memory}");
+            assert_eq!(contents(&mut log).await, *history.now());
+            disk.rot(&names(&disk)[0], |bytes| bytes[5_000] ^= 1);
+            let error = log.try_get_log_entries(..).await.unwrap_err();
+            assert!(error.to_string().contains("checksum"), "{error}");
+            log.save_vote(&vote(9)).await.unwrap_err();
+        });
+        assert!(matches!(open(&disk), Err(StoreError::Damaged { .. })));
+    }
 }
