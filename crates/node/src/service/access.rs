@@ -38,6 +38,18 @@ pub struct Service {
 }
 
 impl Handle {
+    /// For load tests: a service with links of its own, as if it were on another worker. Call this on
+    /// the runtime of the node.
+    #[doc(hidden)]
+    pub fn played_worker(&self) -> Service {
+        let service = State::new(&self.managers, self.rpc.clone());
+        Self {
+            service,
+            ..self.clone()
+        }
+        .service()
+    }
+
     /// The service for consistent entries, leases, watches, locks and elections.
     pub fn service(&self) -> Service {
         Service {

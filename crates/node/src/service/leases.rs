@@ -3,16 +3,24 @@
 use std::time::Duration;
 
 use dui_kv::{Body, Change, Header, LeaseGrantRequest, LeaseIds, LeaseRevokeRequest, LeaseTtl};
+use futures_util::future::join_all;
 use prost::Message;
+use tokio::sync::oneshot;
+use tokio::time::sleep;
 
 use super::access::Service;
 use super::decode::malformed;
 use super::error::Error;
 use super::forward::method::Method;
+use super::gathering::{Caller, Renewal};
 use super::route::{Call, Effect, Needs, Plan};
+use crate::consistent::Place;
 
 /// The largest number of leases that one call renews.
 pub const RENEWALS_MAX: usize = 16_384;
+/// The shortest time between two calls with gathered renewals. The leader needs longer to answer, so
+/// a caller that renews one lease after the other is not delayed.
+const GATHER: Duration = Duration::from_millis(20);
 
 /// The result of renewals.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -120,9 +128,55 @@ impl Service {
 
     /// Renews up to [`RENEWALS_MAX`] leases. Concurrent calls on all nodes share a log record.
     pub async fn renew(&self, ids: Vec<i64>) -> Result<Renewed, Error> {
-        match ids.len() > RENEWALS_MAX {
-            true => Err(dui_kv::Error::TooLarge.into()),
-            false => self.call(LeaseIds { ids }).await,
+        if ids.len() > RENEWALS_MAX {
+            return Err(dui_kv::Error::TooLarge.into());
+        }
+        if let [id] = ids[..]
+            && self.replica().place() != Some(Place::Here)
+            && !self.is_forwarded
+        {
+            let (caller, (reply, renewed)) =
+                ((self.credentials(), self.timeout), oneshot::channel());
+            if self.state().gatherings.add(&caller, (id, reply)) {
+                self.state()
+                    .runtime
+                    .spawn(self.clone().send_gathered(caller));
+            }
+            let renewed = tokio::select! {
+                renewed = renewed => renewed,
+                () = self.node().core.stopped() => return Err(Error::Stopped),
+            };
+            if let Ok(renewed) = renewed {
+                return renewed.map(|(header, ttl)| Renewed {
+                    header,
+                    ttls: vec![ttl],
+                });
+            }
+        }
+        self.call(LeaseIds { ids }).await
+    }
+
+    async fn send_gathered(self, caller: Caller) {
+        while let Some(renewals) = self.state().gatherings.take(&caller, RENEWALS_MAX) {
+            tokio::spawn(self.clone().renew_together(renewals));
+            sleep(GATHER).await;
+        }
+    }
+
+    async fn renew_together(self, renewals: Vec<Renewal>) {
+        let (ids, mut replies): (_, Vec<_>) = renewals.into_iter().unzip();
+        let renewed = tokio::select! {
+            renewed = self.call(LeaseIds { ids }) => renewed,
+            _ = join_all(replies.iter_mut().map(oneshot::Sender::closed)) => return,
+        };
+        // One forbidden lease fails the whole call. Without a reply, each caller asks for itself.
+        if matches!(renewed, Err(Error::Denied(_))) && replies.len() > 1 {
+            return;
+        }
+        for (at, reply) in replies.into_iter().enumerate() {
+            let own = |all: &Renewed| Ok((all.header, *all.ttls.get(at).ok_or_else(malformed)?));
+            // This fails only if the caller has stopped waiting.
+            let _ = reply.send(renewed.as_ref().map_err(Error::clone).and_then(own));
         }
     }
 

@@ -23,6 +23,7 @@ mod download;
 mod entries;
 mod error;
 mod forward;
+mod gathering;
 mod keeper;
 mod leases;
 mod lock;

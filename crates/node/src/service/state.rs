@@ -4,18 +4,29 @@ use std::fmt;
 use std::sync::Arc;
 
 use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
 
 use super::forward::links::Links;
+use super::gathering::Gatherings;
 use super::lock::order::Orders;
 use super::rights::passwords::Passwords;
 use super::rights::rules::Rules;
 use super::roster::spread::Spread;
 use super::watch::feed::Feeds;
+use super::watch::sources::Sources;
+use super::watch::taps::Taps;
 use crate::managers::ManagersState;
 use crate::rpc::RpcClient;
 
+/// How many forwarded streams of watches begin in one round of the event loop.
+const OPENINGS_MAX: usize = 32;
+
 pub(crate) struct State {
     pub(super) feeds: Feeds,
+    pub(super) sources: Sources,
+    pub(super) taps: Taps,
+    pub(super) openings: Semaphore,
+    pub(super) gatherings: Gatherings,
     pub(super) orders: Orders,
     pub(super) links: Links,
     pub(super) rules: Rules,
@@ -34,6 +45,10 @@ impl State {
                 move || copied.copy(),
                 move || Some(changed.replica.changes()),
             ),
+            sources: Sources::default(),
+            taps: Taps::default(),
+            openings: Semaphore::new(OPENINGS_MAX),
+            gatherings: Gatherings::default(),
             orders: Orders::default(),
             links: Links::new(managers.replica.clone(), rpc),
             rules: Rules::default(),

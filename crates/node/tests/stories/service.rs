@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use dui_kv::{
     Body, Change, DeleteRangeRequest, Operation, PutRequest, RangeRequest, RequestId, RequestOp,
-    TxnRequest,
+    TxnRequest, WatchCreateRequest,
 };
-use dui_node::consistent::Place;
+use dui_node::consistent::{Place, member_id};
 use dui_node::core::Role;
 use dui_node::service::{Error, RENEWALS_MAX, Service, Watch};
 use dui_node::{Node, Options};
@@ -215,6 +215,57 @@ async fn a_watch_goes_on_after_a_revision_with_very_many_changes() {
 }
 
 #[tokio::test]
+async fn watches_spread_over_the_voters_and_equal_ones_share_a_stream() {
+    let (mut nodes, services) = cluster(["ann", "bo", "cy"]).await;
+    let request = WatchCreateRequest {
+        key: "a".into(),
+        ..WatchCreateRequest::default()
+    };
+    let open = async |worker: &Service| {
+        let mut stream = worker.watch_stream(request.clone()).await.unwrap();
+        (
+            soon(stream.next()).await.unwrap().unwrap().header.member_id,
+            stream,
+        )
+    };
+    let (mut sources, mut watches) = (BTreeSet::new(), Vec::new());
+    soon(async {
+        while sources.len() < 3 {
+            let worker = nodes[3].handle().played_worker();
+            let (voter, _first) = open(&worker).await;
+            assert_eq!(
+                open(&worker).await.0,
+                member_id(id(&nodes[3]).await),
+                "the worker answers itself"
+            );
+            if sources.insert(voter) {
+                watches.extend(
+                    try_join_all([worker.watch("k"), worker.watch("k")])
+                        .await
+                        .unwrap(),
+                );
+            }
+        }
+    })
+    .await;
+    // The watches are read one after the other, so each second one falls behind its twin.
+    let keys = Vec::from_iter((0..8).map(|number| format!("k{number}")));
+    for loses_follower in [false, true] {
+        if loses_follower {
+            nodes.remove(1).stop().await;
+        }
+        for key in &keys {
+            services[0].put(&**key, vec![0; 100_000]).await.unwrap();
+        }
+        for watch in &mut watches {
+            for key in &keys {
+                assert_eq!(next_key(watch).await, *key);
+            }
+        }
+    }
+}
+
+#[tokio::test]
 async fn each_caller_gets_the_results_of_its_own_renewals() {
     let (_nodes, services) = cluster(["ann"]).await;
     let (leader, worker) = (&services[0], &services[1]);
@@ -224,6 +275,11 @@ async fn each_caller_gets_the_results_of_its_own_renewals() {
         worker.renew([lease, 7].repeat(RENEWALS_MAX / 2))
     );
     assert_eq!(few.unwrap().ttls, [0, 600, 0]);
+    let gathered = try_join_all([lease, 7, 7, lease].map(|id| worker.renew(vec![id]))).await;
+    assert_eq!(
+        Vec::from_iter(gathered.unwrap().into_iter().flat_map(|it| it.ttls)),
+        [600, 0, 0, 600]
+    );
     assert!(many.unwrap().ttls == [600, 0].repeat(RENEWALS_MAX / 2));
     assert_eq!(
         worker.time_to_live(lease, false).await.unwrap().granted_ttl,

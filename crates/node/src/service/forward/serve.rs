@@ -11,6 +11,7 @@ use tokio::io::AsyncWriteExt;
 
 use super::link::{Channel, Link};
 use super::method::Method;
+use crate::consistent::Place;
 use crate::limits::budget::Account;
 use crate::limits::lane::Claim;
 use crate::rpc::{LINK_ACCEPTED, Tunnels};
@@ -32,6 +33,7 @@ use crate::service::rights::login::Login;
 use crate::service::rights::own::Demand;
 use crate::service::roster::Ask;
 use crate::service::route::{Call, Effect};
+use crate::service::watch::follower::JUDGED;
 use crate::streams::Tunnel;
 
 /// Accepts links until the node stops.
@@ -182,14 +184,26 @@ impl<'a> Request<'a> {
         })
     }
 
-    /// The first message in each direction is empty, and only opens the stream.
+    /// The first message in each direction only opens the stream.
     async fn watch(self) -> Result<(), Error> {
         let Self {
             service, channel, ..
         } = self;
         let requests = stream::repeat(()).then(|()| async { decode(channel.message().await?) });
-        let mut replies = service.watch_here(requests.boxed())?;
-        channel.send(&[], 0).await?;
+        // When a voter dies, all its streams come back at once. Only a few of them begin in each round
+        // of the event loop, so the renewals that come with them are not kept waiting.
+        let turn = service.state().openings.acquire().await;
+        tokio::task::yield_now().await;
+        drop(turn);
+        if service.patience().is_zero() {
+            return Err(Error::unled());
+        }
+        if service.replica().place() != Some(Place::Here) {
+            // The leader may know a token that this voter lacks. The sender asks it next.
+            service.judge(service.copy()?.auth())?;
+        }
+        let mut replies = service.while_led(service.watch_here(requests.boxed())?);
+        channel.send(JUDGED, 0).await?;
         while let Some(reply) = replies.next().await {
             for message in reply?.encode().await? {
                 send_counted(&message, service, channel).await?;

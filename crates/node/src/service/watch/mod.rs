@@ -9,7 +9,12 @@
 
 mod answer;
 pub(super) mod feed;
+pub(super) mod follower;
 pub(super) mod messages;
 pub(super) mod resuming;
 pub(super) mod session;
+mod single;
+pub(super) mod sources;
 mod streams;
+mod tap;
+pub(super) mod taps;

@@ -1,4 +1,4 @@
-//! Session: the stream of one client's watches, from this node's copy or from the leader.
+//! Session: the stream of one client's watches, from this node's copy or from a voter.
 
 use std::collections::VecDeque;
 use std::future::pending;
@@ -7,6 +7,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use dui_kv::{Header, Keys, RangeRequest, WatchCreateRequest};
+use futures_util::FutureExt;
 use futures_util::stream::{self, BoxStream, Fuse, StreamExt, TryStreamExt};
 use prost::Message;
 use prost::bytes::Bytes;
@@ -14,8 +15,9 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, sleep, timeout};
 
-use super::answer::{Answer, denial_in, reason_for};
+use super::answer::{Answer, reason_for};
 use super::feed::Feed;
+use super::follower::greet;
 use super::messages::{RequestUnion, WatchRequest, WatchResponse, Watched};
 use crate::consistent::Place;
 use crate::service::access::Service;
@@ -35,6 +37,8 @@ const REPORT_STEPS: u32 = 60;
 const REFUSAL_DELAY: Duration = Duration::from_millis(250);
 /// A response with more events is encoded on another thread.
 const EVENTS_HERE_MAX: usize = 4_096;
+/// So many new watches of a stream share a round trip to the leader.
+const ASKED_MAX: usize = 16;
 
 type Borrowed<'a, T> = BoxStream<'a, Result<T, Error>>;
 
@@ -103,6 +107,14 @@ impl Service {
     /// request. It ends with an error when its source fails; [`Self::watch`] resumes by itself.
     pub async fn watches(&self, requests: Items<WatchRequest>) -> Result<Items<WatchReply>, Error> {
         self.check_led().await?;
+        Ok(self.while_led(self.open_watches(requests).await?))
+    }
+
+    /// Opens a stream that goes on even if this node loses its leader.
+    pub(super) async fn open_watches(
+        &self,
+        requests: Items<WatchRequest>,
+    ) -> Result<Items<WatchReply>, Error> {
         let until = Instant::now() + self.patience();
         let path = loop {
             if self.consistent.has_copy() {
@@ -111,6 +123,11 @@ impl Service {
             let place @ Place::There(node) = self.leader(until).await? else {
                 return self.watch_here(requests);
             };
+            if let Some((voter, channel)) = self.open_at_follower(node).await {
+                let service = self.clone();
+                let lost = move |error| service.lost_follower(voter, error);
+                return Ok(relay(channel, requests).map_err(lost).boxed());
+            }
             match self.reach(node, Method::Watch, until).await {
                 Err(_) if Instant::now() + PAUSE_MAX < until => {
                     let _ = timeout(PAUSE_MAX, self.consistent.other_leader(Some(place))).await;
@@ -118,38 +135,20 @@ impl Service {
                 reached => break reached?,
             }
         };
-        let requests = requests.map_ok(|it| it.encode_to_vec().into()).boxed();
-        let replies = match path {
+        match path {
             Path::Link(link) => {
-                relay(
-                    link.open(Method::Watch, &self.credentials(), false),
-                    requests,
-                )
-                .await?
+                let channel = link.open(Method::Watch, &self.credentials(), false);
+                greet(&channel).await?;
+                Ok(relay(channel, requests))
             }
             Path::Older(node, adapter) => {
                 self.check_older(Method::Watch)?;
                 let client = (self.client.as_ref(), self.credentials());
-                adapter.watch(node, client, requests).await?
+                let requests = requests.map_ok(|it| it.encode_to_vec().into()).boxed();
+                let replies = adapter.watch(node, client, requests).await?;
+                Ok(replies.map_ok(|it| WatchReply(Form::Encoded(it))).boxed())
             }
-        };
-        Ok(self.while_led(replies.map_ok(|it| WatchReply(Form::Encoded(it))).boxed()))
-    }
-
-    /// Like [`Self::watches`], with one watch and typed responses. A lack of rights is an error.
-    pub async fn watch_stream(&self, request: WatchCreateRequest) -> Result<Items<Watched>, Error> {
-        let request = WatchCreateRequest {
-            fragment: false,
-            ..request
-        };
-        let replies = self
-            .watches(stream::iter([Ok(request.into())]).boxed())
-            .await?;
-        let typed = |reply: Result<WatchReply, Error>| {
-            let watched = reply?.typed()?;
-            denial_in(&watched.cancel_reason).map_or(Ok(watched), |it| Err(it.into()))
-        };
-        Ok(replies.map(typed).boxed())
+        }
     }
 
     /// Refuses a stream whose silence would wrongly tell the client that nothing has changed.
@@ -172,8 +171,10 @@ impl Service {
         let every = every + every / 10 / REPORT_STEPS * (feed.number() as u32 % REPORT_STEPS);
         let mut reports = interval_at(Instant::now() + every, every);
         reports.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let own = self.own();
-        let requests = requests.and_then(move |request| asked_for(own.clone(), request));
+        let service = self.clone();
+        let requests = requests
+            .map_ok(move |request| asked_for(service.clone(), request).boxed())
+            .try_buffered(ASKED_MAX);
         let session = Box::new(Session {
             service: self.clone(),
             feed,
@@ -185,10 +186,10 @@ impl Service {
         let replies = stream::try_unfold(session, |mut session| async move {
             Ok(Some((session.next().await?, session)))
         });
-        Ok(self.while_led(replies.boxed()))
+        Ok(replies.boxed())
     }
 
-    fn while_led<'a>(&self, replies: Borrowed<'a, WatchReply>) -> Borrowed<'a, WatchReply> {
+    pub(crate) fn while_led<'a, T: 'a>(&self, replies: Borrowed<'a, T>) -> Borrowed<'a, T> {
         let service = self.clone();
         unless(replies, async move {
             service.leader_lost().await;
@@ -216,20 +217,23 @@ fn unless<'a, T: 'a>(
     }))
 }
 
-/// Sends `requests` to the leader while its responses are read.
-async fn relay(channel: Channel, mut requests: Items<Bytes>) -> Result<Items<Bytes>, Error> {
-    channel.send(&[], 0).await?;
-    channel.message().await?;
+/// Sends `requests` to a voter while its responses are read.
+fn relay(channel: Channel, mut requests: Items<WatchRequest>) -> Items<WatchReply> {
     let channel = Arc::new(channel);
-    let replies = stream::repeat(channel.clone()).then(|it| async move { it.message().await });
-    Ok(unless(replies.boxed(), async move {
-        while let Some(request) = requests.next().await {
-            if let Err(error) = async { channel.send(&request?, 0).await }.await {
-                return error;
+    let reply =
+        |it: Arc<Channel>| async move { Ok(WatchReply(Form::Encoded(it.message().await?))) };
+    unless(
+        stream::repeat(channel.clone()).then(reply).boxed(),
+        async move {
+            while let Some(request) = requests.next().await {
+                if let Err(error) = async { channel.send(&request?.encode_to_vec(), 0).await }.await
+                {
+                    return error;
+                }
             }
-        }
-        pending().await
-    }))
+            pending().await
+        },
+    )
 }
 
 /// A request of the client, and the newest revision that the client may already have seen.
@@ -326,9 +330,12 @@ async fn asked_for(service: Service, request: WatchRequest) -> Result<Asked, Err
             ..RangeRequest::default()
         };
         // The box keeps this large future out of every idle stream.
-        newest = Box::pin(service.as_node().range(read))
-            .await
-            .map_or(0, |(_, revision)| revision);
+        match Box::pin(service.as_node().range(read)).await {
+            Ok((_, revision)) => newest = revision,
+            // The sender has other voters to ask.
+            Err(_) if service.is_forwarded => return Err(Error::NotLeader),
+            Err(_) => {}
+        }
     }
     Ok(request.request_union.map(|request| (request, newest)))
 }

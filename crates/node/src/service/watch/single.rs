@@ -1,0 +1,134 @@
+//! Single: a stream with one watch and typed responses.
+//!
+//! On a node without a copy, such watches share a [tap](super::tap) if they have the same keys,
+//! options and credentials. So a voter sends each change once to this node.
+
+use dui_kv::{RangeRequest, WatchCreateRequest};
+use futures_util::stream::{self, StreamExt};
+use prost::Message;
+use tokio::time::timeout;
+
+use super::answer::denial_in;
+use super::messages::Watched;
+use super::session::WatchReply;
+use super::tap::{Read, Reader, Tap};
+use crate::service::access::{Service, TIME_MAX};
+use crate::service::error::Error;
+use crate::service::forward::older::Items;
+
+impl Service {
+    /// Like [`Self::watches`], with one watch and typed responses. A lack of rights is an error.
+    pub async fn watch_stream(&self, request: WatchCreateRequest) -> Result<Items<Watched>, Error> {
+        let request = WatchCreateRequest {
+            fragment: false,
+            ..request
+        };
+        self.check_led().await?;
+        if self.consistent.has_copy() {
+            return Ok(self.while_led(self.open_single(request).await?));
+        }
+        let (created, reader) = match self.tap(request.clone()).await {
+            Ok((created, reader)) => (Ok(created), reader),
+            Err(error @ Error::Denied(_)) => (Err(error), None),
+            Err(error) => return Err(error),
+        };
+        let rest = stream::try_unfold(
+            (self.clone(), request, reader),
+            |(service, mut request, mut reader)| async move {
+                loop {
+                    match reader.as_mut().ok_or(Error::Overloaded)?.next().await? {
+                        Read::Response(watched) => {
+                            return Ok(Some((watched, (service, request, reader))));
+                        }
+                        Read::Behind(start) => request.start_revision = start,
+                    }
+                    reader = service.tap(request.clone()).await?.1;
+                }
+            },
+        );
+        Ok(self.while_led(stream::iter([created]).chain(rest).boxed()))
+    }
+
+    /// Returns the response to the request, and a reader unless that response refuses it.
+    async fn tap(&self, request: WatchCreateRequest) -> Result<(Watched, Option<Reader>), Error> {
+        // In a task, because other watches wait for this one, even if nobody polls it.
+        let service = self.clone();
+        let opening = async move { timeout(TIME_MAX, service.join_or_open(request)).await };
+        let opened = self
+            .state()
+            .runtime
+            .spawn(opening)
+            .await
+            .map_err(|_| Error::Stopped)?;
+        opened.unwrap_or(Err(Error::ConnectionLost))
+    }
+
+    async fn join_or_open(
+        &self,
+        request: WatchCreateRequest,
+    ) -> Result<(Watched, Option<Reader>), Error> {
+        let alike = WatchCreateRequest {
+            start_revision: 0,
+            ..request.clone()
+        };
+        let slot = self
+            .state()
+            .taps
+            .slot((self.credentials(), alike.encode_to_vec()));
+        let start = |created: &Watched| match request.start_revision {
+            0 => created.header.revision + 1,
+            start => start,
+        };
+        let mut newest = slot.lock().await;
+        // This reader makes the tap keep what arrives meanwhile.
+        let waiting = newest.upgrade().and_then(|tap| tap.join(i64::MAX));
+        if waiting.is_some() {
+            drop(newest);
+            let created = self.confirm(&request).await;
+            newest = slot.lock().await;
+            if let Ok(created) = created
+                && let Some(reader) = newest.upgrade().and_then(|tap| tap.join(start(&created)))
+            {
+                return Ok((created, Some(reader)));
+            }
+        }
+        let mut source = self.open_single(request.clone()).await?;
+        let created = source.next().await.ok_or(Error::ConnectionLost)??;
+        let (tap, reader) = Tap::open(source, start(&created));
+        // A working tap is ahead of this one, and so the better one for new watches.
+        if waiting.is_none() {
+            *newest = tap;
+        }
+        let reader = (!created.canceled).then_some(reader);
+        Ok((created, reader))
+    }
+
+    /// Answers the request in place of a voter. A read gives the present revision, and shows that the
+    /// credentials still hold.
+    async fn confirm(&self, request: &WatchCreateRequest) -> Result<Watched, Error> {
+        let key = request.key.clone().max(vec![0]);
+        let read = RangeRequest {
+            key,
+            count_only: true,
+            ..RangeRequest::default()
+        };
+        let header = self.header(self.range(read).await?.1)?;
+        Ok(Watched {
+            header,
+            watch_id: request.watch_id,
+            created: true,
+            ..Watched::default()
+        })
+    }
+
+    async fn open_single(&self, request: WatchCreateRequest) -> Result<Items<Watched>, Error> {
+        let replies = self
+            .open_watches(stream::iter([Ok(request.into())]).boxed())
+            .await?;
+        let typed = |reply: Result<WatchReply, Error>| {
+            let watched = reply?.typed()?;
+            denial_in(&watched.cancel_reason).map_or(Ok(watched), |it| Err(it.into()))
+        };
+        Ok(replies.map(typed).boxed())
+    }
+}
