@@ -57,7 +57,10 @@ pub(crate) fn write(
 ) {
     tokio::spawn(async move {
         let what = command.to_string();
-        let written = group.write(command).await;
+        let written = match await_first_answers(&group, term, &sender).await {
+            Ok(()) => group.write(command).await,
+            Err(error) => Err(error),
+        };
         if let Err(error) = &written {
             tracing::debug!(target: "dui", event = "record_not_written", what, %error);
         }
@@ -71,6 +74,25 @@ pub(crate) fn write(
         // longer needed.
         let _ = sender.send(Message::Input(input)).await;
     });
+}
+
+/// Waits until a majority has answered a new leader. Until then, openraft refuses each write, and
+/// the manager doubts its lead. No change of the status tells the manager when that ends.
+async fn await_first_answers(
+    group: &Group,
+    term: u64,
+    sender: &mpsc::Sender<Message>,
+) -> Result<(), GroupError> {
+    let status = group.watch_status().status();
+    if status.quorum_heard.is_some() || status.voters.len() == 1 {
+        return Ok(());
+    }
+    group.confirm().await?;
+    let _ = sender.send(Message::Input(Input::Group)).await;
+    match group.watch_status().status().term == term {
+        true => Ok(()),
+        false => Err(GroupError::NotLeader(None)),
+    }
 }
 
 /// Changes the voters or learners, and reports the result.
@@ -392,6 +414,42 @@ mod tests {
         claim(6).await.unwrap();
         let waited = timeout(Duration::ZERO, await_successor(&pair.leader, 5)).await;
         assert!(waited.is_ok());
+        pair.stop().await;
+    }
+
+    #[tokio::test]
+    async fn the_first_record_of_a_new_leader_waits_for_a_majority_and_does_not_fail() {
+        let pair = Pair::start().await;
+        pair.leader.confirm().await.unwrap();
+        let before = pair.leader.watch_status().status();
+        let mut voters = before.voters.iter().copied();
+        let next = voters.find(|id| Some(*id) != before.leader).unwrap();
+        pair.lose_appends_of(Some(next));
+        let mut watch = pair.follower.watch_status();
+        pair.leader.hand_over(next).await.unwrap();
+        while !watch.status().leads {
+            assert!(watch.changed().await);
+        }
+
+        let create = || Command::Decide {
+            decision: Decision::Created,
+            base: 0,
+        };
+        let (sender, mut messages) = mpsc::channel(2);
+        let round = (Round::Claim, watch.status().term);
+        write(pair.follower.clone(), create(), round, sender);
+        let hasty = pair.follower.write(create()).await;
+        assert!(matches!(hasty, Err(GroupError::NotLeader(_))));
+
+        pair.lose_appends_of(None);
+        let first = messages.recv().await.unwrap();
+        assert!(matches!(first, Message::Input(Input::Group)));
+        assert!(watch.status().quorum_heard.is_some());
+        let second = messages.recv().await.unwrap();
+        assert!(matches!(
+            second,
+            Message::Input(Input::Round { worked: true, .. })
+        ));
         pair.stop().await;
     }
 

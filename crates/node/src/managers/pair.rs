@@ -11,7 +11,7 @@ use dui_core::NodeId;
 use dui_managers::ids::{ClusterId, ManagerKind};
 use dui_raft::group::{Group, Lane, ResponseFuture, Transport, Unreached};
 use dui_raft::past::Past;
-use dui_raft::rpc::Call;
+use dui_raft::rpc::{Call, Request};
 use tokio::time::{sleep, timeout};
 
 const CLUSTER: ClusterId = ClusterId(7);
@@ -29,6 +29,7 @@ pub(crate) struct Pair {
 struct Network {
     groups: Mutex<BTreeMap<NodeId, Group>>,
     is_cut: AtomicBool,
+    loses_appends_of: Mutex<Option<NodeId>>,
 }
 
 /// Sends the requests of one manager to the other.
@@ -39,6 +40,9 @@ impl Transport for TestTransport {
         let Self(from, network) = self;
         let (from, group) = (*from, network.groups.lock().unwrap().get(&to).cloned());
         let group = group.filter(|_| !network.is_cut.load(Ordering::Relaxed));
+        let is_lost = *network.loses_appends_of.lock().unwrap() == Some(from)
+            && matches!(Request::decode(&call), Ok(Some((_, Request::Append(_)))));
+        let group = group.filter(|_| !is_lost);
         Box::pin(async move {
             let answering = async {
                 let call = Call::decode(&call).ok()??;
@@ -83,6 +87,11 @@ impl Pair {
     /// From now on, the managers cannot reach each other.
     pub(crate) fn cut(&self) {
         self.network.is_cut.store(true, Ordering::Relaxed);
+    }
+
+    /// This manager can still win an election, but its records and heartbeats are lost.
+    pub(crate) fn lose_appends_of(&self, id: Option<NodeId>) {
+        *self.network.loses_appends_of.lock().unwrap() = id;
     }
 
     pub(crate) fn heal(&self) {
