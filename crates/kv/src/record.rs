@@ -98,6 +98,10 @@ impl Record {
 
     /// The key.
     pub fn key(&self) -> &[u8] {
+        // Each step of a search calls this. Mostly, both numbers before the key have one byte.
+        if let [..0x80, KEY, length @ ..0x80, rest @ ..] = self.bytes() {
+            return rest.get(..usize::from(*length)).unwrap_or_default();
+        }
         let mut rest = self.message().get(1..).unwrap_or_default();
         let length = decode_varint(&mut rest).unwrap_or_default();
         rest.get(..length as usize).unwrap_or_default()

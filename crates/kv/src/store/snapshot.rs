@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use prost::Message;
 use prost::bytes::Bytes;
-use prost::encoding::message;
+use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len};
 
 use super::Store;
 use crate::answers::{Answer, Answers};
@@ -26,6 +26,8 @@ use crate::versions::{Counts, Versions};
 /// The target size of one part of a snapshot, in bytes. When a part reaches this size, no
 /// further item is added to the part.
 const PART_BYTES: usize = 256 * 1_024;
+/// The numbers of the fields `current` and `older` of a [`Part`].
+const RECORD_TAGS: [u32; 2] = [3, 4];
 
 /// An iterator that serializes a store in chunks (*parts*).
 #[derive(Debug)]
@@ -180,7 +182,7 @@ impl Iterator for Snapshot {
     type Item = Vec<u8>;
 
     fn next(&mut self) -> Option<Vec<u8>> {
-        self.next_part().map(|part| part.encode_to_vec())
+        self.next_part(None)
     }
 }
 
@@ -188,53 +190,75 @@ impl Snapshot {
     /// Returns each part as the field `tag` of an outer Protobuf message. Unlike wrapping the parts
     /// afterwards, this copies the entries only once.
     pub fn in_field(mut self, tag: u32) -> impl Iterator<Item = Vec<u8>> {
-        iter::from_fn(move || {
-            let part = self.next_part()?;
-            let mut field = Vec::with_capacity(message::encoded_len(tag, &part));
-            message::encode(tag, &part, &mut field);
-            Some(field)
-        })
+        iter::from_fn(move || self.next_part(Some(tag)))
     }
 
-    fn next_part(&mut self) -> Option<Part> {
+    fn next_part(&mut self, tag: Option<u32>) -> Option<Vec<u8>> {
         let store = &self.store;
         let head = (self.place == 0).then(|| store.head());
         // `self.place` is the number of items sent so far, including the `Head`. Subtract 1,
         // because the lists below do not contain the `Head`.
         let mut sent = self.place.saturating_sub(1) as usize;
         let mut room = PART_BYTES;
-        let [current, older] = store.versions.lists();
-        let current = records(current, &mut sent, &mut room);
-        let older = records(older, &mut sent, &mut room);
+        let size = |record: &Record| record.bytes().len();
+        let records = store
+            .versions
+            .lists()
+            .map(|list| items(list, &mut sent, &mut room, size));
         let leases = store.leases.all();
         let leases = items(leases, &mut sent, &mut room, |_| size_of::<Lease>());
         let answers = store.answers.all();
         let answers = items(answers, &mut sent, &mut room, |answer| answer.size());
-        let part = Part {
+        let front = Part {
             place: self.place,
             head,
-            current,
-            older,
-            leases,
-            answers: answers.into_iter().map(Arc::unwrap_or_clone).collect(),
+            ..Part::default()
+        };
+        let back = Part {
+            leases: leases.into_iter().copied().collect(),
+            answers: answers.into_iter().map(|it| Answer::clone(it)).collect(),
             notes: rows(&store.consul.notes, &mut sent, &mut room),
             sessions: rows(&store.consul.sessions, &mut sent, &mut room),
             delays: rows(&store.consul.delays, &mut sent, &mut room),
+            ..Part::default()
         };
-        let count = part.items();
+        let count = front.items() + records.iter().flatten().count() as u64 + back.items();
         self.place += count;
-        (count > 0).then_some(part)
+        (count > 0).then(|| encode(tag, &front, &records, &back))
     }
 }
 
-fn records(list: &Sequence<Record>, sent: &mut usize, room: &mut usize) -> Vec<Bytes> {
-    let records = items(list, sent, room, |record| record.bytes().len());
-    records.into_iter().map(Record::into_bytes).collect()
+/// Encodes one [`Part`] from its fields before the records, its records, and the fields after them.
+/// Putting the records into a `Part` would cost an allocation for each.
+fn encode(tag: Option<u32>, front: &Part, records: &[Vec<&Record>; 2], back: &Part) -> Vec<u8> {
+    let field_bytes = |length: usize| 1 + encoded_len_varint(length as u64) + length;
+    let lengths = records
+        .iter()
+        .flatten()
+        .map(|it| field_bytes(it.bytes().len()));
+    let length = front.encoded_len() + lengths.sum::<usize>() + back.encoded_len();
+    let mut out = Vec::with_capacity(tag.map_or(0, key_len) + field_bytes(length));
+    let begin = |tag, length: usize, out: &mut Vec<u8>| {
+        encode_key(tag, WireType::LengthDelimited, out);
+        encode_varint(length as u64, out);
+    };
+    if let Some(tag) = tag {
+        begin(tag, length, &mut out);
+    }
+    out.extend(front.encode_to_vec());
+    for (tag, records) in RECORD_TAGS.into_iter().zip(records) {
+        for record in records {
+            begin(tag, record.bytes().len(), &mut out);
+            out.extend_from_slice(record.bytes());
+        }
+    }
+    out.extend(back.encode_to_vec());
+    out
 }
 
 fn rows<T: Message + Clone>(list: &Sequence<Arc<T>>, sent: &mut usize, room: &mut usize) -> Vec<T> {
     let rows = items(list, sent, room, |row| row.encoded_len());
-    rows.into_iter().map(Arc::unwrap_or_clone).collect()
+    rows.into_iter().map(|row| T::clone(row)).collect()
 }
 
 /// Takes the next items of `list` for one part of a snapshot.
@@ -242,19 +266,19 @@ fn rows<T: Message + Clone>(list: &Sequence<Arc<T>>, sent: &mut usize, room: &mu
 /// Skips the first `sent` items, and then takes items until their total size reaches `room`.
 /// Subtracts that size from `room`. Subtracts the length of `list` from `sent`. The caller can then
 /// use `room` and `sent` for the next list.
-fn items<T: Clone>(
-    list: &Sequence<T>,
+fn items<'a, T: Clone>(
+    list: &'a Sequence<T>,
     sent: &mut usize,
     room: &mut usize,
     size: impl Fn(&T) -> usize,
-) -> Vec<T> {
+) -> Vec<&'a T> {
     let mut items = Vec::new();
     for item in list.iter_from(*sent) {
         if *room == 0 {
             break;
         }
         *room = room.saturating_sub(size(item));
-        items.push(item.clone());
+        items.push(item);
     }
     *sent = sent.saturating_sub(list.len());
     items

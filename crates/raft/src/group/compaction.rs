@@ -46,7 +46,9 @@ const SNAPSHOT_BYTES: u64 = 16 << 20;
 /// the threshold in bytes is this many times the last snapshot, up to the quota and to
 /// `SNAPSHOT_BYTES_MAX`.
 const LOG_PER_SNAPSHOT: u64 = 4;
-const SNAPSHOT_BYTES_MAX: u64 = 256 << 20;
+const SNAPSHOT_BYTES_MAX: u64 = 1 << 30;
+/// For the threshold in records, a record counts with at most this size.
+const RECORD_BYTES_MAX: u64 = 8 << 10;
 /// Limits for the old records that stay in the log after a snapshot: their number, and their total
 /// size in bytes. A manager that was offline briefly can catch up from these records, and needs no
 /// snapshot. More than [`KEPT_RECORDS`] records can stay if their total size is smaller than the
@@ -176,7 +178,8 @@ fn is_due(records: u64, bytes: u64, last: u64, quota: u64) -> bool {
     let enough_bytes = quota
         .min(LOG_PER_SNAPSHOT * last)
         .clamp(SNAPSHOT_BYTES, SNAPSHOT_BYTES_MAX);
-    bytes >= last / 2 && (records >= SNAPSHOT_RECORDS || bytes >= enough_bytes)
+    let are_many = records >= SNAPSHOT_RECORDS.max(last / 2 / RECORD_BYTES_MAX);
+    bytes >= last / 2 && (are_many || bytes >= enough_bytes)
 }
 
 #[cfg(test)]
@@ -196,6 +199,7 @@ mod tests {
         assert!(!is_due(50, 3 * large, large));
         assert!(is_due(50, 4 * large, large));
         assert!(is_due(500, SNAPSHOT_BYTES_MAX, 10 * large));
+        assert!(!is_due(SNAPSHOT_RECORDS, 10 * large, 10 * large));
     }
 
     #[test]

@@ -6,6 +6,7 @@
 //! and again. So requests with records get a timeout that is long enough for the slowest disk.
 
 use std::future::Future;
+use std::iter;
 
 use dui_managers::ids::ManagerKind;
 use dui_managers::rpc;
@@ -98,9 +99,10 @@ impl RaftNetworkV2<Types> for Link {
             return Err(unreachable(DISPUTED).into());
         }
         let version = state.state.version();
-        let pieces = Box::new(pieces(&state));
-        // However the transfer ends, the event loop must not be the one that frees this state.
-        let _kept = Kept(state);
+        // However the transfer ends, the event loop must not be the one that frees this state. It goes
+        // with the last piece, because it keeps replaced entries in memory.
+        let (pieces, kept) = (pieces(&state), Kept(state));
+        let pieces = Box::new(pieces.chain(iter::once(kept).filter_map(|_| None)));
         let sent = self.send_snapshot(vote, snapshot.meta, version, pieces, &option);
         tokio::select! {
             // Poll the branches in a fixed order, so that simulations are reproducible.
