@@ -6,7 +6,6 @@ gossip. Each watch has a stream of its own, because no two of one worker are equ
 
 import argparse
 import json
-import pathlib
 import resource
 import select
 import signal
@@ -103,8 +102,6 @@ def main(show: verdict.Show, chosen: argparse.Namespace) -> None:
     lab.enter_namespace()
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
-    # All played workers share the ports of one address.
-    pathlib.Path("/proc/sys/net/ipv4/ip_local_port_range").write_text("10000 65000", encoding="ascii")
     scene = Scene(show, program, chosen.workers)
     try:
         scene.play()
@@ -120,5 +117,5 @@ if __name__ == "__main__":
     options = parser.parse_args()
     if options.workers < WORKERS:
         verdict.trial(f"--workers {options.workers}")
-    limits = [f"{WORKERS} workers, each with a lease of {TTL_S} s and {WATCHES} watches; two events a second for each"]
+    limits = [f"{WORKERS} workers, each with a lease of {TTL_S} s and {WATCHES} watches; an event a second for each"]
     verdict.run("played-workers", lambda show: main(show, options), namespace=False, limits=limits)

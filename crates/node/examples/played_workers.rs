@@ -1,10 +1,10 @@
 //! Played workers: one process that has the links, leases and watches of thousands of workers.
 //!
-//! Run it as `played_workers SEED WORKERS WATCHES`, beside managers without a cluster key. It joins
+//! Run it as `played_workers SEED WORKERS WATCHES`, beside keyless managers on loopback. It joins
 //! as one worker, and each played worker uses a worker's real code on links of its own. After each
 //! line of input, it prints a line of JSON. The long test `played-workers` drives it.
 //!
-//! Each worker watches the key `news`, which is written twice a second, and a quiet key for each
+//! Each worker watches the key `news`, which is written each second, and a quiet key for each
 //! further watch. A line of input changes all those keys, and waits until each watch has reported it.
 
 use std::error::Error;
@@ -15,14 +15,15 @@ use std::time::Duration;
 
 use dui_node::core::Role;
 use dui_node::service::{self, Lease, Service, Watch};
-use dui_node::{Node, Options, Provider};
+use dui_node::{Handle, Node, Options, Provider};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use serde_json::json;
+use tokio::runtime::Builder;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 const TTL: Duration = Duration::from_secs(10);
-const NEWS_EVERY: Duration = Duration::from_millis(500);
+const NEWS_EVERY: Duration = Duration::from_secs(1);
 const PATIENCE: Duration = Duration::from_secs(60);
 /// So many workers start at a time.
 const STARTING: usize = 50;
@@ -44,13 +45,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
     };
     let (workers, watches): (usize, usize) = (workers.parse()?, watches.parse()?);
     let discovery = vec![Provider::Static(vec![seed.parse::<SocketAddr>()?.into()])];
-    let node = Node::start(Options {
+    let handle = start(Options {
         role: Role::Worker,
         discovery,
         ..Options::default()
-    })
-    .await?;
-    let (handle, writer) = (node.handle(), node.handle().service());
+    })?;
+    let writer = handle.service().with_timeout(PATIENCE);
     handle.consistent().leader(PATIENCE).await?;
 
     let key = |number| {
@@ -65,7 +65,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         })
     };
     let keys: Vec<_> = (0..watches.max(1)).map(key).collect();
-    let starts = stream::iter(0..workers).map(|at| begin(handle.played_worker(), at, &keys));
+    let starts = stream::iter(0..workers).map(|at| begin(&handle, at, &keys));
     let leases: Vec<Lease> = starts.buffer_unordered(STARTING).try_collect().await?;
     tokio::spawn(write_news(writer.clone()));
 
@@ -85,7 +85,22 @@ async fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-async fn begin(worker: Service, at: usize, keys: &[Arc<Key>]) -> Result<Lease, service::Error> {
+/// Runs the real worker on a thread of its own, so that the played ones do not delay its gossip.
+fn start(options: Options) -> Result<Handle, Box<dyn Error>> {
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    let (started, handle) = std::sync::mpsc::channel();
+    std::thread::spawn(move || {
+        runtime.block_on(async {
+            let node = Node::start(options).await;
+            let _ = started.send(node.as_ref().map(Node::handle).map_err(ToString::to_string));
+            std::future::pending::<()>().await;
+        })
+    });
+    Ok(handle.recv()??)
+}
+
+async fn begin(node: &Handle, at: usize, keys: &[Arc<Key>]) -> Result<Lease, service::Error> {
+    let worker = node.played_worker([127, 1, (at >> 8) as u8, at as u8].into());
     let lease = worker.lease(TTL).await?;
     for key in keys {
         tokio::spawn(follow(worker.watch(&*key.name).await?, at, key.clone()));

@@ -8,7 +8,7 @@
 //!
 //! Source: FD_SOCK in JGroups, which connects to only one neighbour.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -53,6 +53,8 @@ pub(super) struct Ended {
 #[derive(Debug, Default)]
 pub(super) struct Streams {
     open: BTreeMap<StreamId, Stream>,
+    /// The streams that this node has opened. They are few, while a manager accepts thousands.
+    ours: BTreeSet<StreamId>,
     next: u64,
     ring_at: Option<Mono>,
 }
@@ -116,7 +118,7 @@ impl Streams {
     }
 
     pub(super) fn deadline(&self) -> Option<Mono> {
-        let shorts = self.open.values().filter(|stream| stream.is_short());
+        let shorts = self.ours().filter(|stream| stream.is_short());
         let expiry = shorts.map(|stream| stream.opened + SHORT_LIVED).min();
         self.ring_at.into_iter().chain(expiry).min()
     }
@@ -142,12 +144,14 @@ impl Streams {
             opened: now,
         };
         self.open.insert(id, stream);
+        self.ours.insert(id);
         Some(id)
     }
 
     /// Removes a stream that has closed. Returns `None` if the stream was not open.
     pub(super) fn remove(&mut self, id: StreamId) -> Option<Ended> {
         let stream = self.open.remove(&id)?;
+        self.ours.remove(&id);
         Some(Ended {
             ours: stream.ours,
             ring: stream.is_ring(),
@@ -229,18 +233,20 @@ impl Streams {
         open.map(|(id, _)| *id).collect()
     }
 
+    fn ours(&self) -> impl Iterator<Item = &Stream> {
+        self.ours.iter().filter_map(|id| self.open.get(id))
+    }
+
     fn shorts(&self) -> usize {
-        self.open
-            .values()
+        self.ours()
             .filter(|stream| stream.is_short() && stream.purpose != Some(Purpose::Examine))
             .count()
     }
 
     /// Whether this node has an idle stream to this member.
     pub(super) fn to_successor(&self, peer: NodeId) -> bool {
-        self.open
-            .values()
-            .any(|stream| stream.ours && stream.is_ring() && stream.peer == Some(peer))
+        self.ours()
+            .any(|stream| stream.is_ring() && stream.peer == Some(peer))
     }
 }
 

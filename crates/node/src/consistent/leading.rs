@@ -29,9 +29,9 @@ const SILENCE_MAX: Duration = Duration::from_secs(1);
 
 /// Updates the replica with the current cluster and leader (`seen`). If this manager has just
 /// become the leader, also starts the leader's background task.
-pub(crate) fn see(replica: &Arc<Replica>, seen: Seen, group: Option<Group>) {
+pub(crate) fn see(replica: &Arc<Replica>, seen: Seen, group: Option<Arc<Group>>) {
     replica.see(seen, |term| {
-        let group = Arc::new(group?);
+        let group = group?;
         let (replica, led) = (replica.clone(), group.clone());
         let task = tokio::spawn(async move {
             // This future is large. Box it, so that it needs no stack space in the caller.

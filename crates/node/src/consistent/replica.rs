@@ -325,7 +325,7 @@ impl Replica {
     /// The same as [`Self::read`], on a follower.
     pub(super) async fn read_as_follower(
         &self,
-        group: impl FnOnce() -> Option<Group>,
+        group: impl FnOnce() -> Option<Arc<Group>>,
     ) -> Result<Store, Failure> {
         let read = || async {
             let group = group().ok_or(Failure::NotLeader)?;

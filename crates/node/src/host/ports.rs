@@ -23,7 +23,7 @@ const DRAWS_MAX: usize = 64;
 
 /// The largest number of new connections that can wait to be accepted. Many nodes may start at once
 /// and connect to the same address.
-const BACKLOG: i32 = 1_024;
+const BACKLOG: i32 = 4_096;
 
 /// The requested size of the socket's receive buffer: 1 MiB. The buffer stores packets that arrive
 /// while the node is busy. `net.core.rmem_max` can reduce the actual size.

@@ -102,7 +102,7 @@ async fn answer(managers: &ManagersState, from: NodeId, request: &[u8]) -> Optio
 
 /// Returns the Raft group that is called. If the Raft library calls a group that is not running
 /// yet, asks the manager's main task to start it.
-async fn group_of(managers: &ManagersState, call: &Call) -> Option<Group> {
+async fn group_of(managers: &ManagersState, call: &Call) -> Option<Arc<Group>> {
     let cluster = call.cluster();
     if let Some(group) = managers.group()
         && group.cluster() == cluster
@@ -113,7 +113,7 @@ async fn group_of(managers: &ManagersState, call: &Call) -> Option<Group> {
     let (reply, started) = oneshot::channel();
     let message = Message::Group(cluster, reply);
     managers.messages.send(message).await.ok()?;
-    started.await.ok()?
+    started.await.ok()?.map(Arc::new)
 }
 
 #[cfg(test)]

@@ -125,7 +125,7 @@ pub(crate) struct Copies {
 #[derive(Debug)]
 pub(crate) struct ManagersState {
     pub(super) messages: mpsc::Sender<Message>,
-    pub(super) group: Mutex<Option<Group>>,
+    pub(super) group: Mutex<Option<Arc<Group>>>,
     /// Why the group does not run, if its log is the reason.
     pub(super) log_fault: Mutex<Option<LogFault>>,
     pub(super) view_history: Mutex<ViewHistory>,
@@ -165,7 +165,7 @@ impl ManagersState {
         (Arc::new(managers), received)
     }
 
-    pub(crate) fn group(&self) -> Option<Group> {
+    pub(crate) fn group(&self) -> Option<Arc<Group>> {
         lock(&self.group).clone()
     }
 

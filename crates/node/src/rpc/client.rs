@@ -2,7 +2,7 @@
 //! requests.
 
 use std::collections::HashMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -74,6 +74,17 @@ impl RpcClient {
             made: AtomicU64::default(),
             runtime: Handle::current(),
         }))
+    }
+
+    /// A client whose connections come from another address.
+    pub(crate) fn at(&self, source: IpAddr) -> Self {
+        let (own, (_, bound)) = (&self.0, watch::channel((source, 0).into()));
+        Self::new(
+            own.cluster.clone(),
+            own.prover.clone(),
+            own.budget.clone(),
+            bound,
+        )
     }
 
     /// The number of requests that this node has made, including requests that got no response.

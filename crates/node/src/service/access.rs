@@ -1,10 +1,12 @@
 //! Access: the handle to the service, with the settings of one caller.
 
+use std::net::IpAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use dui_kv::{Header, Limits, Store};
-use tokio::time::sleep;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
 
 use super::error::Error;
 use super::forward::older::OlderLeader;
@@ -14,6 +16,7 @@ use crate::consistent::{Consistent, Replica};
 use crate::handle::Handle;
 use crate::limits::lane::Claim;
 use crate::limits::shares::Consumer;
+use crate::managers::lock;
 
 /// The longest search for a leader, and the default timeout of a request.
 pub(super) const TIME_MAX: Duration = Duration::from_secs(5);
@@ -38,11 +41,11 @@ pub struct Service {
 }
 
 impl Handle {
-    /// For load tests: a service with links of its own, as if it were on another worker. Call this on
-    /// the runtime of the node.
+    /// For load tests: a service with links of its own, as if it were on a worker at `source`. They
+    /// run on the current runtime.
     #[doc(hidden)]
-    pub fn played_worker(&self) -> Service {
-        let service = State::new(&self.managers, self.rpc.clone());
+    pub fn played_worker(&self, source: IpAddr) -> Service {
+        let service = State::new(&self.managers, self.rpc.as_ref().map(|rpc| rpc.at(source)));
         Self {
             service,
             ..self.clone()
@@ -123,10 +126,35 @@ impl Service {
     /// Waits until this node has followed no leader for 3 s. A client cannot tell a quiet cluster
     /// from a node that is cut off, so the node must then end its waits.
     pub async fn leader_lost(&self) {
-        loop {
-            match self.patience() {
-                Duration::ZERO => return,
-                left => sleep(left).await,
+        while !self.patience().is_zero() {
+            if self.sentry().changed().await.is_err() {
+                // The node or its runtime has stopped.
+                sleep(self.patience()).await;
+            }
+        }
+    }
+
+    /// Signals when the leader is lost. One task has a timer for all waiting clients.
+    fn sentry(&self) -> watch::Receiver<()> {
+        let mut sentry = lock(&self.state().sentry);
+        let start = || {
+            let (sender, receiver) = watch::channel(());
+            self.state()
+                .runtime
+                .spawn(self.node().service().stand_sentry(sender));
+            receiver
+        };
+        sentry.get_or_insert_with(start).clone()
+    }
+
+    async fn stand_sentry(self, waiters: watch::Sender<()>) {
+        while timeout(self.patience(), self.node().core.stopped())
+            .await
+            .is_err()
+        {
+            let is_over = |_: &mut _| self.patience().is_zero() || waiters.receiver_count() == 1;
+            if lock(&self.state().sentry).take_if(is_over).is_some() {
+                return waiters.send_replace(());
             }
         }
     }

@@ -1,10 +1,10 @@
 //! State: what all users of the service on one node share.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use tokio::runtime::Handle;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 
 use super::forward::links::Links;
 use super::gathering::Gatherings;
@@ -25,6 +25,8 @@ pub(crate) struct State {
     pub(super) feeds: Feeds,
     pub(super) sources: Sources,
     pub(super) taps: Taps,
+    /// Set while a task looks out for the loss of the leader.
+    pub(super) sentry: Mutex<Option<watch::Receiver<()>>>,
     pub(super) openings: Semaphore,
     pub(super) gatherings: Gatherings,
     pub(super) orders: Orders,
@@ -47,6 +49,7 @@ impl State {
             ),
             sources: Sources::default(),
             taps: Taps::default(),
+            sentry: Mutex::default(),
             openings: Semaphore::new(OPENINGS_MAX),
             gatherings: Gatherings::default(),
             orders: Orders::default(),

@@ -231,7 +231,7 @@ async fn watches_spread_over_the_voters_and_equal_ones_share_a_stream() {
     let (mut sources, mut watches) = (BTreeSet::new(), Vec::new());
     soon(async {
         while sources.len() < 3 {
-            let worker = nodes[3].handle().played_worker();
+            let worker = nodes[3].handle().played_worker([127, 0, 0, 1].into());
             let (voter, _first) = open(&worker).await;
             assert_eq!(
                 open(&worker).await.0,

@@ -77,7 +77,7 @@ impl Runner {
     /// The group answers requests even while it is loading, because other managers might need this
     /// manager's vote.
     async fn run_group(&mut self, group: Group) -> Result<(), String> {
-        *lock(&self.managers.group) = Some(group.clone());
+        *lock(&self.managers.group) = Some(group.clone().into());
         let following = follow_news(
             &self.managers.replica,
             group.cluster(),

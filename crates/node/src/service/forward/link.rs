@@ -41,11 +41,13 @@ const QUEUED_BYTES_MAX: usize = 4 * WINDOW_BYTES;
 const ANSWER_WRITE_BYTES: usize = 16 << 10;
 const HEAD_BYTES: usize = 21;
 
-/// Each side sends a ping in each tick. Counting ticks ignores the time in which this node stalls.
+/// The leader sends a ping in each tick. Counting ticks ignores the time in which this node stalls.
 const TICK: Duration = Duration::from_secs(1);
 /// The caller gives up soon, so that its requests still have time to reach the next leader.
 const CALLER_SILENT_TICKS: u32 = 3;
 const LEADER_SILENT_TICKS: u32 = 30;
+/// The leader is patient, and reads the pings of thousands of callers.
+const CALLER_PING_TICKS: u64 = 5;
 /// The caller closes a link that has had no channel for this long.
 const IDLE_TICKS: u32 = 60;
 
@@ -233,7 +235,7 @@ impl Link {
         } else {
             LEADER_SILENT_TICKS
         };
-        loop {
+        for tick in 1_u64.. {
             sleep(TICK).await;
             let mut state = self.state();
             state.silent_ticks += 1;
@@ -243,9 +245,11 @@ impl Link {
                 state.is_closed = true;
                 return;
             }
-            state.push(PING, 0, 0, &[]);
-            state.out.shrink_to_fit();
-            self.queued.notify_one();
+            if !is_caller || tick.is_multiple_of(CALLER_PING_TICKS) {
+                state.push(PING, 0, 0, &[]);
+                state.out.shrink_to_fit();
+                self.queued.notify_one();
+            }
         }
     }
 

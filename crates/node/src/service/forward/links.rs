@@ -36,6 +36,8 @@ const SHARED_FOR: Duration = Duration::from_secs(600);
 const LEASED_FOR: Duration = Duration::from_secs(600);
 /// How long a node leaves a full port alone. Each attempt costs the leader a handshake.
 const FULL_FOR: Duration = Duration::from_millis(500);
+/// The shortest pause after a failed connection.
+const FAILED_FOR: Duration = Duration::from_millis(20);
 
 /// The way to the leader.
 pub(crate) enum Path {
@@ -193,6 +195,9 @@ async fn run(
         (Err(why), None) => {
             tracing::debug!(%to, %why, "no link for requests of clients");
             stage.send_replace(Stage::Failed(why));
+            // If a crowd of workers was the reason, they must not all come back at once.
+            let spread = getrandom::u32().unwrap_or_default() as u8;
+            sleep(FAILED_FOR + Duration::from_millis(spread.into())).await;
         }
     }
 }
