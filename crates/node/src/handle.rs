@@ -295,8 +295,8 @@ impl Handle {
     ) -> Result<Vec<String>, HandleError> {
         self.core
             .ask(move |peer, now| {
-                let keys = peer.shared_keys(now, &prefix, after.as_deref());
-                keys.take(limit).map(String::from).collect()
+                let keys = peer.owned_shared_keys(now, &prefix, after.as_deref());
+                keys.take(limit).collect()
             })
             .await
     }
@@ -313,9 +313,9 @@ impl Handle {
     ) -> Result<(usize, Option<String>), HandleError> {
         self.core
             .ask(move |peer, now| {
-                let keys = peer.shared_keys(now, &prefix, after.as_deref());
+                let keys = peer.owned_shared_keys(now, &prefix, after.as_deref());
                 let (count, last) = (1..=COUNT_STEP).zip(keys).last().unwrap_or_default();
-                (count, (count == COUNT_STEP).then(|| last.into()))
+                (count, (count == COUNT_STEP).then_some(last))
             })
             .await
     }

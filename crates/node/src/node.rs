@@ -497,7 +497,14 @@ fn watch_network() -> Option<Watch> {
 async fn load(store: &Arc<Store>) -> Result<(entries::Writer, Vec<Entry>), StartError> {
     let shared = store.clone();
     off_thread(store.dir(), move |dir| {
-        let kept = entries::load(&shared)?;
+        // The core copies small entries and frees the originals. mimalloc reuses the memory of
+        // another thread only after that thread has ended, and a thread of the pool lives on.
+        let store = shared.clone();
+        let reader = std::thread::Builder::new().spawn(move || entries::load(&store));
+        let read = reader
+            .map_err(|source| StorageError::of(dir, source))?
+            .join();
+        let kept = read.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
         let writer = entries::Writer::start(kept, shared);
         Ok(writer.map_err(|source| StorageError::of(dir, source))?)
     })

@@ -1,5 +1,6 @@
-//! Held: the in-memory form of an entry. Tombstones and stubs (the markers for deleted and expired
-//! values) are stored in a compact form.
+//! Held: the in-memory form of an entry. Small values, tombstones and stubs (the markers for deleted
+//! and expired values) are *packed*, which saves about 45 bytes. A reader gets a copy of a packed
+//! entry, and shares a larger value with the store.
 //!
 //! A store can contain many more tombstones than values. For example, if programs write and delete
 //! entries all day, the store holds all tombstones of the last month.
@@ -7,15 +8,15 @@
 //! A tombstone contains its full key. A hash is not enough, because the format on disk contains the
 //! key, and the previous version of dui also needs the key.
 //!
-//! There are many tombstones, but only a few nodes write them. So the id of each writing node (the
-//! *origin*) is stored once in a table, and a tombstone contains only an index into this table.
+//! There are many entries, but only a few nodes write them. So the id of each writing node (the
+//! *origin*) is stored once in a table, and a packed entry contains only its index.
 //!
 //! Listings never show tombstones. So tombstones are sorted only by name (a hash of key and
 //! version), and not by key.
 //!
 //! ```text
-//! in the tree   name 24 │ kind, number of the origin, pointer, length 24
-//! behind it     timestamp 8 │ ttl in ms 8, only of a stub │ key
+//! in the tree   name 24 │ shape, number of the origin, pointer, lengths 24
+//! behind it     timestamp 8 │ ttl in ms 8, if it has one │ key │ content type │ value
 //! ```
 
 use std::collections::BTreeMap;
@@ -25,10 +26,12 @@ use crate::clock::Timestamp;
 use crate::entry::{Entry, HEAD, Kind, Version, Write};
 use crate::id::NodeId;
 
-/// The memory overhead of a value, in bytes. The overhead is the space that the value needs in the
-/// two trees of the store, plus the allocator's bookkeeping. It excludes the encoded entry and the
-/// second copy of the key. Measured with a million values of 133 bytes
-/// (`bench/entries_memory.py`): each value takes 304 bytes in total, or 330 after loading.
+/// The size of the largest encoded entry whose value is packed.
+const PACKED_BYTES_MAX: usize = 256;
+
+/// The bytes that a value counts in addition to its encoded entry and a second copy of its key. A
+/// small value needs less. But all releases must count alike, or older nodes would refuse entries
+/// that newer nodes have accepted.
 const VALUE_OVERHEAD_BYTES: u64 = 160;
 
 /// The memory that a tombstone needs in addition to its key, in bytes. This memory holds the
@@ -42,29 +45,46 @@ const ORIGIN_BYTES: u64 = 96;
 /// The in-memory form of one entry in the store; see the [module](self).
 #[derive(Clone, Debug)]
 pub(crate) enum Held {
-    Value(Entry),
-    Gone(Gone),
+    Large(Entry),
+    Packed(Packed),
 }
 
-/// A tombstone, or a stub. A stub is the marker that replaces an expired value.
+/// A small value, a tombstone or a stub.
 #[derive(Clone, Debug)]
-pub(crate) struct Gone {
-    kind: Kind,
+pub(crate) struct Packed {
+    shape: Shape,
+    /// The length of the content type plus 1, or 0 if there is none.
+    type_len: u8,
+    key_len: u16,
     origin: u32,
-    packed: Box<[u8]>,
+    bytes: Box<[u8]>,
+}
+
+/// The kind of an entry, and whether it has a ttl, in one byte.
+#[derive(Clone, Copy, Debug)]
+enum Shape {
+    Value,
+    ValueWithTtl,
+    Tombstone,
+    Stub,
 }
 
 #[cfg(target_pointer_width = "64")]
 const _: () = assert!(size_of::<Held>() == 24, "a tombstone is counted so");
 
-/// A table that assigns a small index to each node that wrote tombstones or stubs. An
-/// index is reused when the last tombstone with this index is gone. So there are never
-/// more indexes than tombstones.
+/// The nodes that wrote the packed entries. Each budget pays for its own table.
 #[derive(Debug, Default)]
 pub(crate) struct Origins {
+    of_values: Table,
+    of_tombstones: Table,
+}
+
+/// Assigns a small index to each origin. An index is reused when the last entry with this index is
+/// gone. So there are never more indexes than entries.
+#[derive(Debug, Default)]
+struct Table {
     by_id: BTreeMap<NodeId, u32>,
-    /// For each index: the node id, and the number of stored tombstones and stubs that
-    /// use the index.
+    /// For each index: the node id, and the number of entries that use the index.
     known: Vec<(NodeId, u32)>,
     free: Vec<u32>,
 }
@@ -83,25 +103,30 @@ pub(crate) struct Cost {
 impl Held {
     /// Unpacks the entry.
     pub(crate) fn entry(&self, origins: &Origins) -> Entry {
-        let gone = match self {
-            Held::Value(entry) => return entry.clone(),
-            Held::Gone(gone) => gone,
-        };
-        let version = Version {
-            timestamp: gone.timestamp(),
-            origin: origins.id(gone.origin),
-        };
-        let key = str::from_utf8(gone.key_bytes()).unwrap_or_default();
-        match gone.kind {
-            Kind::Expired => Entry::expired_of(key, version, gone.ttl_ms()),
-            Kind::Value | Kind::Tombstone => Entry::tombstone(key, version),
+        match self {
+            Held::Large(entry) => entry.clone(),
+            Held::Packed(packed) => packed.entry(origins),
         }
     }
 
     pub(crate) fn key_bytes(&self) -> &[u8] {
         match self {
-            Held::Value(entry) => entry.key_bytes(),
-            Held::Gone(gone) => gone.key_bytes(),
+            Held::Large(entry) => entry.key_bytes(),
+            Held::Packed(packed) => packed.key_and_rest().0,
+        }
+    }
+
+    pub(crate) fn is_value(&self) -> bool {
+        match self {
+            Held::Large(_) => true,
+            Held::Packed(packed) => packed.kind() == Kind::Value,
+        }
+    }
+
+    pub(crate) fn timestamp(&self) -> Timestamp {
+        match self {
+            Held::Large(entry) => entry.version().timestamp,
+            Held::Packed(packed) => packed.timestamp(),
         }
     }
 
@@ -109,85 +134,131 @@ impl Held {
     /// value with a ttl, this is the expiry time. A tombstone or stub (the marker of an expired
     /// value) must be dropped when it is `life_ms` old.
     pub(crate) fn due_ms(&self, life_ms: u64) -> Option<u64> {
-        match self {
-            Held::Value(entry) => entry.expires_ms(),
-            Held::Gone(gone) => {
-                let gone_ms = gone.timestamp().ms().saturating_add(gone.ttl_ms());
-                Some(gone_ms.saturating_add(life_ms))
-            }
-        }
+        let packed = match self {
+            Held::Large(entry) => return entry.expires_ms(),
+            Held::Packed(packed) => packed,
+        };
+        let kept_ms = match packed.shape {
+            Shape::Value => return None,
+            Shape::ValueWithTtl => packed.ttl_ms(),
+            Shape::Tombstone | Shape::Stub => packed.ttl_ms().saturating_add(life_ms),
+        };
+        Some(packed.timestamp().ms().saturating_add(kept_ms))
     }
 }
 
-impl Gone {
+impl Packed {
+    fn of(entry: &Entry, origin: u32) -> Self {
+        let (shape, content_type) = match entry.kind() {
+            Kind::Value if entry.ttl_ms() == 0 => (Shape::Value, entry.content_type()),
+            Kind::Value => (Shape::ValueWithTtl, entry.content_type()),
+            Kind::Tombstone => (Shape::Tombstone, None),
+            Kind::Expired => (Shape::Stub, None),
+        };
+        let times = [entry.version().timestamp.0, entry.ttl_ms()].map(u64::to_be_bytes);
+        let times = &times.as_flattened()[..shape.times_bytes()];
+        let key = entry.key_bytes();
+        let parts = [times, key, content_type.unwrap_or_default(), entry.value()];
+        Self {
+            shape,
+            type_len: content_type.map_or(0, |it| it.len() as u8 + 1),
+            key_len: key.len() as u16,
+            origin,
+            bytes: parts.concat().into(),
+        }
+    }
+
+    fn entry(&self, origins: &Origins) -> Entry {
+        let kind = self.kind();
+        let version = Version {
+            timestamp: self.timestamp(),
+            origin: origins.table(kind).id(self.origin),
+        };
+        let (key, rest) = self.key_and_rest();
+        let (content_type, value) = rest.split_at(self.type_len.saturating_sub(1).into());
+        let content_type = (self.type_len > 0).then_some(content_type);
+        Entry::lay_out(kind, key, version, self.ttl_ms(), content_type, value)
+    }
+
+    fn kind(&self) -> Kind {
+        match self.shape {
+            Shape::Value | Shape::ValueWithTtl => Kind::Value,
+            Shape::Tombstone => Kind::Tombstone,
+            Shape::Stub => Kind::Expired,
+        }
+    }
+
     fn timestamp(&self) -> Timestamp {
         Timestamp(self.u64_at(0))
     }
 
-    /// The ttl of an expired value, or 0 for a tombstone.
+    /// The ttl, or 0 if there is none.
     fn ttl_ms(&self) -> u64 {
-        match self.kind {
-            Kind::Expired => self.u64_at(8),
-            Kind::Value | Kind::Tombstone => 0,
+        match self.shape {
+            Shape::ValueWithTtl | Shape::Stub => self.u64_at(8),
+            Shape::Value | Shape::Tombstone => 0,
         }
     }
 
-    fn key_bytes(&self) -> &[u8] {
-        &self.packed[times_bytes(self.kind)..]
+    fn key_and_rest(&self) -> (&[u8], &[u8]) {
+        self.bytes[self.shape.times_bytes()..].split_at(self.key_len.into())
     }
 
     fn u64_at(&self, place: usize) -> u64 {
-        let bytes = self.packed[place..].first_chunk::<8>();
-        u64::from_be_bytes(*bytes.expect("what is gone was packed here"))
+        let bytes = self.bytes[place..].first_chunk::<8>();
+        u64::from_be_bytes(*bytes.expect("the times were packed here"))
     }
 }
 
-/// The length in bytes of the time fields that come before the key. A tombstone has a timestamp. A
-/// stub (the marker of an expired value) has a timestamp and a ttl.
-const fn times_bytes(kind: Kind) -> usize {
-    match kind {
-        Kind::Expired => 16,
-        Kind::Value | Kind::Tombstone => 8,
+impl Shape {
+    /// The length in bytes of the timestamp and the ttl, which come before the key.
+    fn times_bytes(self) -> usize {
+        match self {
+            Shape::ValueWithTtl | Shape::Stub => 16,
+            Shape::Value | Shape::Tombstone => 8,
+        }
     }
 }
 
 impl Origins {
-    /// Packs an entry for the tree.
-    pub(crate) fn hold(&mut self, entry: Entry) -> Held {
-        let kind = entry.kind();
-        if kind == Kind::Value {
-            return Held::Value(entry);
+    /// Gives an entry its form for the tree.
+    pub(crate) fn hold(&mut self, entry: &Entry) -> Held {
+        if entry.kind() == Kind::Value && entry.as_bytes().len() > PACKED_BYTES_MAX {
+            return Held::Large(entry.clone());
         }
-        let Version { timestamp, origin } = entry.version();
-        let key = entry.key_bytes();
-        let mut packed = Vec::with_capacity(times_bytes(kind) + key.len());
-        packed.extend(timestamp.0.to_be_bytes());
-        if kind == Kind::Expired {
-            packed.extend(entry.ttl_ms().to_be_bytes());
-        }
-        packed.extend(key);
-        Held::Gone(Gone {
-            kind,
-            origin: self.take(origin),
-            packed: packed.into(),
-        })
+        let origin = self.table_mut(entry.kind()).take(entry.version().origin);
+        Held::Packed(Packed::of(entry, origin))
     }
 
-    /// Unpacks an entry that was removed from the store, and releases its reference to the writing
-    /// node in this table.
-    pub(crate) fn release(&mut self, held: &Held) -> Entry {
-        let entry = held.entry(self);
-        if let Held::Gone(gone) = held {
-            self.give_back(gone.origin);
+    /// Releases the origin of an entry that was removed from the store. After that, the entry
+    /// cannot be unpacked.
+    pub(crate) fn release(&mut self, held: &Held) {
+        if let Held::Packed(packed) = held {
+            self.table_mut(packed.kind()).give_back(packed.origin);
         }
-        entry
     }
 
-    /// Memory of the table of origins.
+    /// Memory of the origins of tombstones. The overhead of a value covers its origin.
     pub(crate) fn bytes(&self) -> u64 {
-        self.by_id.len() as u64 * ORIGIN_BYTES
+        self.of_tombstones.by_id.len() as u64 * ORIGIN_BYTES
     }
 
+    fn table(&self, kind: Kind) -> &Table {
+        match kind {
+            Kind::Value => &self.of_values,
+            Kind::Tombstone | Kind::Expired => &self.of_tombstones,
+        }
+    }
+
+    fn table_mut(&mut self, kind: Kind) -> &mut Table {
+        match kind {
+            Kind::Value => &mut self.of_values,
+            Kind::Tombstone | Kind::Expired => &mut self.of_tombstones,
+        }
+    }
+}
+
+impl Table {
     fn take(&mut self, id: NodeId) -> u32 {
         if let Some(number) = self.by_id.get(&id) {
             self.known[*number as usize].1 += 1;

@@ -100,13 +100,18 @@ impl Entries {
         now: Now,
         prefix: &'a str,
         after: Option<&str>,
-    ) -> impl Iterator<Item = &'a str> + use<'a> {
+    ) -> impl Iterator<Item = String> + use<'a> {
         let store = &self.state.store;
         // Looking a value up is much slower than reading its key, and only needed if one is due.
         let at_ms = self.life_ms(now, None);
         let none_is_due = store.due_ms().is_none_or(|due_ms| at_ms < due_ms);
         let keys = store.keys(prefix, after);
         keys.filter(move |key| none_is_due || self.get(now, key).is_some())
+    }
+
+    /// The store's own copy of a key.
+    pub(crate) fn held_key(&self, key: &str) -> Option<&str> {
+        self.state.store.held_key(key)
     }
 
     /// All entries and tombstones; see

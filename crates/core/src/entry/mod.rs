@@ -7,7 +7,7 @@
 //! hold an older write.
 //!
 //! An entry is stored in one allocation, with the same layout as on disk. All clones share this
-//! allocation. So a million small entries need almost no memory besides their bytes.
+//! allocation.
 //!
 //! ```text
 //! layout 1 │ kind 1 │ timestamp 8 │ origin 16 │ ttl ms 8 │ key length 2 │ type length 1 │ key │ type │ value
@@ -162,12 +162,19 @@ impl Entry {
         ttl: Option<Duration>,
     ) -> Self {
         let ttl_ms = ttl.map_or(0, |ttl| (ttl.as_millis() as u64).max(1));
-        Self::lay_out(Kind::Value, key, version, ttl_ms, content_type, value)
+        Self::lay_out(
+            Kind::Value,
+            key.as_bytes(),
+            version,
+            ttl_ms,
+            content_type,
+            value,
+        )
     }
 
     /// Makes the tombstone of a deleted key.
     pub fn tombstone(key: &str, version: Version) -> Self {
-        Self::lay_out(Kind::Tombstone, key, version, 0, None, &[])
+        Self::lay_out(Kind::Tombstone, key.as_bytes(), version, 0, None, &[])
     }
 
     /// Returns the stub that replaces this entry when it expires. The stub has the same
@@ -178,12 +185,13 @@ impl Entry {
 
     /// Creates a stub: the marker that replaces an expired value.
     pub(crate) fn expired_of(key: &str, version: Version, ttl_ms: u64) -> Self {
-        Self::lay_out(Kind::Expired, key, version, ttl_ms, None, &[])
+        Self::lay_out(Kind::Expired, key.as_bytes(), version, ttl_ms, None, &[])
     }
 
-    fn lay_out(
+    /// The key must be UTF-8.
+    pub(crate) fn lay_out(
         kind: Kind,
-        key: &str,
+        key: &[u8],
         version: Version,
         ttl_ms: u64,
         content_type: Option<&[u8]>,
@@ -207,7 +215,7 @@ impl Entry {
         bytes.extend(ttl_ms.to_be_bytes());
         bytes.extend((key.len() as u16).to_be_bytes());
         bytes.push(content_type_len as u8);
-        bytes.extend(key.as_bytes());
+        bytes.extend(key);
         bytes.extend(content_type);
         bytes.extend(value);
         Self(bytes.into())

@@ -36,6 +36,18 @@ impl Peer {
         prefix: &'a str,
         after: Option<&str>,
     ) -> impl Iterator<Item = &'a str> + use<'a> {
+        let keys = self.entries.keys(now, prefix, after);
+        keys.filter_map(|key| self.entries.held_key(&key))
+    }
+
+    /// Like [`shared_keys`](Self::shared_keys), but faster: it looks no entry up.
+    #[doc(hidden)]
+    pub fn owned_shared_keys<'a>(
+        &'a self,
+        now: Now,
+        prefix: &'a str,
+        after: Option<&str>,
+    ) -> impl Iterator<Item = String> + use<'a> {
         self.entries.keys(now, prefix, after)
     }
 

@@ -14,8 +14,9 @@
 //! The expiry of a ttl is not a write. Each node detects the expiry of an entry independently. The
 //! node uses the hybrid logical clock, which shows almost the same time on all nodes.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::ops::Bound;
+mod keys;
+
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::held::{Cost, Held, Origins};
@@ -23,6 +24,7 @@ use super::steady::Jump;
 use crate::clock::Timestamp;
 use crate::entry::{Entry, Kind, names_of};
 use crate::reconcile::{HIGHEST, Key, LOWEST, Set, Tree};
+use keys::Keys;
 
 /// Maps the name of a value to the delay of its expiry, in ms. The delay compensates for clock
 /// jumps.
@@ -35,8 +37,8 @@ pub(crate) struct Store {
     /// or stub (the marker of an expired value) must be dropped.
     by_name: Tree<Held>,
     /// The keys of values.
-    keys: BTreeSet<Box<str>>,
-    /// The ids of the nodes that wrote the deleted and expired entries.
+    keys: Keys,
+    /// The ids of the nodes that wrote the packed entries.
     origins: Origins,
     cost: Cost,
     /// Values whose expiry was postponed because of a clock jump; see
@@ -95,7 +97,7 @@ impl Store {
     pub(crate) fn new(tombstone_life: Duration) -> Self {
         Self {
             by_name: Tree::default(),
-            keys: BTreeSet::new(),
+            keys: Keys::from_sorted(&[]),
             origins: Origins::default(),
             cost: Cost::default(),
             spared: Spared::new(),
@@ -106,27 +108,30 @@ impl Store {
 
     /// Loads all entries of a data directory in one step. `entries` does not have to be sorted.
     pub(crate) fn load(&mut self, entries: Vec<Entry>) {
-        let mut all: Vec<Entry> = entries.into_iter().chain(self.drain()).collect();
-        all.sort_unstable_by(|one, other| one.key_bytes().cmp(other.key_bytes()));
-        let mut kept: Vec<Entry> = Vec::with_capacity(all.len());
-        for next in all {
-            match kept.last_mut() {
-                Some(last) if last.key_bytes() == next.key_bytes() => {
-                    if next.beats(last) {
-                        *last = next;
-                    }
-                }
-                _ => kept.push(next),
+        // Pack the entries in the order of their allocation, so that their memory is soon reused.
+        let all = entries.into_iter().chain(self.drain()).map(|entry| {
+            self.cost = self.cost + Cost::of(&entry);
+            (entry.name(), self.origins.hold(&entry))
+        });
+        let mut named: Vec<(Key, Held)> = all.collect();
+        named.sort_unstable_by(|(_, one), (_, other)| one.key_bytes().cmp(other.key_bytes()));
+        named.dedup_by(|next, kept| {
+            if next.1.key_bytes() != kept.1.key_bytes() {
+                return false;
             }
-        }
-        let values = kept.iter().filter(|entry| entry.kind() == Kind::Value);
-        self.keys = values.map(|entry| entry.key().into()).collect();
-        let mut named: Vec<(Key, Held)> = Vec::with_capacity(kept.len());
-        for entry in kept {
-            let name = entry.name();
-            self.count(&entry);
-            named.push((name, self.origins.hold(entry)));
-        }
+            let (mut loser, other) = (next.1.entry(&self.origins), kept.1.entry(&self.origins));
+            if loser.beats(&other) {
+                std::mem::swap(next, kept);
+                loser = other;
+            }
+            self.release(&next.0, &next.1, &loser);
+            true
+        });
+        let all = named.iter().map(|(_, held)| held);
+        self.latest = all.clone().map(Held::timestamp).max().unwrap_or_default();
+        let values = all.filter(|held| held.is_value());
+        let keys = values.filter_map(|held| str::from_utf8(held.key_bytes()).ok());
+        self.keys = Keys::from_sorted(&keys.collect::<Vec<_>>());
         named.sort_unstable_by_key(|(name, _)| *name);
         named.dedup_by_key(|(name, _)| *name);
         self.by_name = Tree::from_sorted(named);
@@ -151,12 +156,10 @@ impl Store {
 
     /// Looks up a key. The result is needed to [`merge`](Self::merge) an entry.
     pub(crate) fn search(&self, key: &[u8]) -> Found {
-        let (lowest, highest) = names_of(key);
-        // Normally all entries in this range of names have the same key. But two keys can have the
-        // same hash, so compare the key itself, too.
-        let mut named = self.by_name.range(&lowest, &highest);
-        let held = named.find(|(_, held)| held.key_bytes() == key);
+        let names = names_of(key);
+        let held = self.find(&names, key);
         let held = held.map(|(name, held)| (*name, held.entry(&self.origins)));
+        let lowest = names.0;
         Found { lowest, held }
     }
 
@@ -206,7 +209,7 @@ impl Store {
         limit: usize,
     ) -> Vec<Entry> {
         self.keys(prefix, after)
-            .filter_map(|key| self.get(key))
+            .filter_map(|key| self.get(&key))
             .filter(|entry| live(entry))
             .take(limit)
             .collect()
@@ -218,14 +221,17 @@ impl Store {
         &'a self,
         prefix: &'a str,
         after: Option<&str>,
-    ) -> impl Iterator<Item = &'a str> + use<'a> {
-        let start = match after {
-            Some(after) if after >= prefix => Bound::Excluded(after),
-            _ => Bound::Included(prefix),
-        };
-        let keys = self.keys.range::<str, _>((start, Bound::Unbounded));
-        keys.map(|key| &**key)
-            .take_while(move |key| key.starts_with(prefix))
+    ) -> impl Iterator<Item = String> + use<'a> {
+        let start = after.unwrap_or_default().max(prefix);
+        let mut keys = self.keys.starting_at(start).peekable();
+        keys.next_if(|key| Some(key.as_str()) == after);
+        keys.take_while(move |key| key.starts_with(prefix))
+    }
+
+    /// The store's own copy of a key.
+    pub(crate) fn held_key(&self, key: &str) -> Option<&str> {
+        let (_, held) = self.find(&names_of(key.as_bytes()), key.as_bytes())?;
+        str::from_utf8(held.key_bytes()).ok()
     }
 
     /// All entries and tombstones whose name comes after `after`, in the order
@@ -279,16 +285,12 @@ impl Store {
         if self.is_outlived(at_ms, &entry) {
             return Merged::Old;
         }
-        let ran_out = entry.kind() == Kind::Value && !entry.is_live(at_ms);
-        let now = if ran_out {
-            entry.expired()
-        } else {
-            entry.clone()
-        };
         if found.entry().is_some_and(|held| !entry.beats(held)) {
             return Merged::Old;
         }
-        let before = self.place(found, now.clone());
+        let ran_out = entry.kind() == Kind::Value && !entry.is_live(at_ms);
+        let now = if ran_out { entry.expired() } else { entry };
+        let before = self.place(found, &now);
         Merged::News { now, before }
     }
 
@@ -296,7 +298,7 @@ impl Store {
     /// newer.
     pub(crate) fn put_in_place(&mut self, entry: Entry) {
         let found = self.search(entry.key_bytes());
-        self.place(found, entry);
+        self.place(found, &entry);
     }
 
     /// Replaces each expired value with a marker (a stub), and drops old tombstones and stubs.
@@ -339,10 +341,9 @@ impl Store {
     pub(crate) fn spare(&mut self, jump: Jump) {
         let by_ms = jump.by_ms.unsigned_abs();
         let values = self.by_name.range(&LOWEST, &HIGHEST);
-        let values = values.filter_map(|(name, held)| match held {
-            Held::Value(entry) => Some((*name, entry.expires_ms()?, entry.version().timestamp)),
-            Held::Gone(_) => None,
-        });
+        let values = values.filter(|(_, held)| held.is_value());
+        let values = values
+            .filter_map(|(name, held)| Some((*name, held.due_ms(self.life_ms)?, held.timestamp())));
         let before = values.filter(|(.., stamped)| stamped.ms() <= jump.stamped_ms);
         let before: Vec<(Key, u64)> = before.map(|(name, due_ms, _)| (name, due_ms)).collect();
         for (name, expires_ms) in before {
@@ -364,16 +365,25 @@ impl Store {
 
     // --- helpers ---
 
+    fn find(&self, (lowest, highest): &(Key, Key), key: &[u8]) -> Option<(&Key, &Held)> {
+        // Normally all entries in this range of names have the same key. But two keys can have the
+        // same hash, so compare the key itself, too.
+        let mut named = self.by_name.range(lowest, highest);
+        named.find(|(_, held)| held.key_bytes() == key)
+    }
+
     /// Handles an entry that has reached its due time. A value is replaced with an expiry marker (a
     /// stub). A tombstone or stub is removed.
     fn pass(&mut self, name: Key) -> Option<Due> {
-        if let Some(Held::Value(entry)) = self.by_name.get(&name) {
+        let entry = self.named(&name)?;
+        if entry.kind() == Kind::Value {
             let stub = entry.expired();
             self.put_in_place(stub.clone());
             return Some(Due::Expired(stub));
         }
         let gone = self.by_name.remove(&name)?;
-        Some(Due::Gone(self.release(&name, &gone)))
+        self.release(&name, &gone, &entry);
+        Some(Due::Gone(entry))
     }
 
     /// Finds the entries that must expire or be dropped at or before `at_ms`. Returns the due time
@@ -392,11 +402,12 @@ impl Store {
     }
 
     /// Stores `entry` in place of the entry in `found`. Returns the replaced entry.
-    fn place(&mut self, found: Found, entry: Entry) -> Option<Entry> {
-        let name = found.name_of(&entry);
-        let held = found.held.map(|(name, _)| name);
-        self.count(&entry);
-        let item = self.origins.hold(entry.clone());
+    fn place(&mut self, found: Found, entry: &Entry) -> Option<Entry> {
+        let name = found.name_of(entry);
+        let (held, unpacked) = found.held.unzip();
+        self.cost = self.cost + Cost::of(entry);
+        self.latest = self.latest.max(entry.version().timestamp);
+        let item = self.origins.hold(entry);
         let due_ms = item.due_ms(self.life_ms);
         let before = match held {
             Some(held) => self.by_name.replace(&held, name, item),
@@ -406,28 +417,25 @@ impl Store {
             self.by_name.note_due(&name, due_ms);
         }
         let replaced = held.unwrap_or(name);
-        let before = before.map(|before| self.release(&replaced, &before));
+        let before = before.map(|before| {
+            let unpacked = unpacked.unwrap_or_else(|| before.entry(&self.origins));
+            self.release(&replaced, &before, &unpacked);
+            unpacked
+        });
         let is_value = |entry: &Entry| entry.kind() == Kind::Value;
-        match (before.as_ref().is_some_and(is_value), is_value(&entry)) {
-            (true, false) => drop(self.keys.remove(entry.key())),
-            (false, true) => drop(self.keys.insert(entry.key().into())),
+        match (before.as_ref().is_some_and(is_value), is_value(entry)) {
+            (true, false) => self.keys.remove(entry.key()),
+            (false, true) => self.keys.insert(entry.key()),
             (true, true) | (false, false) => {}
         }
         before
     }
 
-    /// Updates `cost` and `latest` for a new entry.
-    fn count(&mut self, entry: &Entry) {
-        self.cost = self.cost + Cost::of(entry);
-        self.latest = self.latest.max(entry.version().timestamp);
-    }
-
-    /// Unpacks a removed entry, subtracts it from `cost`, and removes it from `spared`.
-    fn release(&mut self, name: &Key, held: &Held) -> Entry {
-        let entry = self.origins.release(held);
-        self.cost = self.cost - Cost::of(&entry);
+    /// Removes the traces of an entry that has left the tree.
+    fn release(&mut self, name: &Key, held: &Held, unpacked: &Entry) {
+        self.origins.release(held);
+        self.cost = self.cost - Cost::of(unpacked);
         self.spared.remove(name);
-        entry
     }
 
     /// Whether the entry is so old that every node refuses it.

@@ -39,11 +39,14 @@ fn entry((key, ms, origin, left): Deed) -> Entry {
         origin: NodeId(u128::from(origin)),
     };
     let key = format!("k{key}");
+    // Some values are packed, and others are too large for that.
+    let value = vec![b'v'; ms as usize % 400];
+    let content_type = [None, Some(&b""[..]), Some(b"text/plain")][ms as usize % 3];
     match left {
-        Left::Value => Entry::value_of(&key, version, b"for ever", None, None),
+        Left::Value => Entry::value_of(&key, version, &value, content_type, None),
         Left::ForMs(ms) => {
             let ttl = Some(Duration::from_millis(ms));
-            Entry::value_of(&key, version, &ms.to_be_bytes(), None, ttl)
+            Entry::value_of(&key, version, &value, content_type, ttl)
         }
         Left::Nothing => Entry::tombstone(&key, version),
     }
@@ -72,6 +75,7 @@ fn judge(entries: &Store) {
     assert_eq!(entries.by_name.print(), Fingerprint::of(&names));
     for (entry, name) in all.iter().zip(&names) {
         assert!(entry.version().timestamp <= entries.latest());
+        assert_eq!(entries.held_key(entry.key()), Some(entry.key()));
         assert_eq!(entries.named(name).as_ref(), Some(entry));
         assert_eq!(entries.get(entry.key()).as_ref(), Some(entry));
     }
@@ -80,10 +84,7 @@ fn judge(entries: &Store) {
     let (live, gone): (Vec<&Entry>, Vec<&Entry>) =
         all.iter().partition(|entry| entry.kind() == Kind::Value);
     let keys: Vec<&str> = live.iter().map(|entry| entry.key()).collect();
-    assert_eq!(
-        entries.keys.iter().map(|key| &**key).collect::<Vec<_>>(),
-        keys
-    );
+    assert_eq!(entries.keys("", None).collect::<Vec<_>>(), keys);
     let origins: BTreeSet<NodeId> = gone.iter().map(|entry| entry.version().origin).collect();
     assert_eq!(
         entries.cost().tombstones - entries.cost.tombstones,
@@ -131,7 +132,9 @@ proptest! {
         for entry in held(&one) {
             prop_assert_eq!(third.add(0, entry), Merged::Old);
         }
-        for entries in [&one, &other, &third] {
+        let mut loaded = Store::new(LIFE);
+        loaded.load(mixed.into_iter().map(entry).collect());
+        for entries in [&one, &other, &third, &loaded] {
             judge(entries);
             let expected: Vec<Entry> = model.values().cloned().collect();
             prop_assert_eq!(held(entries), expected);
@@ -274,10 +277,12 @@ fn bytes_of_each(kept: &mut Vec<Store>, left: Left, key_bytes: usize) -> (u64, u
 }
 
 #[test]
-fn a_tombstone_takes_at_most_120_bytes() {
+fn a_small_value_takes_at_most_240_bytes_and_a_tombstone_120() {
     let mut kept = Vec::new();
+    let (measured, counted) = bytes_of_each(&mut kept, Left::Value, 32);
+    assert!(measured <= 240, "a value: {measured} bytes");
+    assert_eq!(counted, 325, "as in every release");
     for (left, key_bytes, most) in [
-        (Left::Value, 32, 350),
         (Left::Nothing, 16, 120),
         (Left::ForMs(1_000), 16, 120),
         (Left::Nothing, 32, 120),
