@@ -168,7 +168,8 @@ impl History {
         stream
     }
 
-    fn push(&self, event: NodeEvent) {
+    /// Adds an event that does not concern the timeline.
+    pub(crate) fn push(&self, event: NodeEvent) {
         let mut ring = self.lock();
         if ring.closed {
             return;

@@ -9,8 +9,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::held::Cost;
+use super::tickets::Opened;
 use crate::clock::Mono;
-use crate::entry::{Acks, Entry, Ticket};
+use crate::entry::{Acks, Entry};
 use crate::id::NodeId;
 use crate::reconcile::Key;
 
@@ -19,7 +20,7 @@ const RETRY: Duration = Duration::from_secs(1);
 /// A write of this node that is not durable yet.
 #[derive(Debug)]
 pub(crate) struct Taken {
-    pub(crate) ticket: Ticket,
+    pub(crate) opened: Opened,
     pub(crate) entry: Entry,
     pub(crate) acks: Acks,
 }
@@ -91,11 +92,11 @@ impl Pending {
     // --- durability ---
 
     /// Adds a write of this node.
-    pub(crate) fn take(&mut self, ticket: Ticket, entry: Entry, acks: Acks) {
+    pub(crate) fn take(&mut self, opened: Opened, entry: Entry, acks: Acks) {
         self.own = self.own + Cost::of(&entry);
         self.bytes += bytes_of(&entry);
         self.next.own.push(Taken {
-            ticket,
+            opened,
             entry,
             acks,
         });
@@ -215,6 +216,7 @@ fn bytes_of(entry: &Entry) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use super::super::tickets::Tickets;
     use super::*;
     use crate::clock::Timestamp;
     use crate::entry::Version;
@@ -272,11 +274,11 @@ mod tests {
     #[test]
     fn an_own_write_that_failed_has_not_happened() {
         let mut writes = Pending::default();
-        let ticket = Ticket(1);
-        writes.take(ticket, entry("k", 1), Acks::All);
+        let opened = Tickets::default().open(RETRY);
+        writes.take(opened, entry("k", 1), Acks::All);
         let (number, _) = batch(&mut writes, Mono::ZERO).unwrap_or_default();
         let lost = writes.failed(Mono::ZERO, number);
-        assert!(matches!(&lost[..], [taken] if taken.ticket == ticket));
+        assert!(matches!(&lost[..], [taken] if taken.opened.ticket == opened.ticket));
         assert_eq!(
             (writes.own(), writes.bytes(), writes.unstored()),
             (Cost::default(), 0, 0)

@@ -5,7 +5,7 @@
 //! out. Meanwhile the node requests acks from members that have not acknowledged the
 //! write. The delay between two requests grows, up to a second.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use crate::clock::Mono;
@@ -22,27 +22,29 @@ const ASK_MAX: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub(super) struct Tickets {
     last: u64,
-    open: BTreeMap<Ticket, Open>,
-    /// The next deadline of each ticket: either missing acks are requested, or the ticket
-    /// times out.
+    /// The ascending tickets of the writes that are not durable on this node yet, by their timeout.
+    /// Writes that arrive together share a timeout and end in order, so most need only a push and
+    /// a pop.
+    unstored: BTreeMap<Mono, VecDeque<Ticket>>,
+    waiting: BTreeMap<Ticket, Waiting>,
+    /// The next deadline of each ticket in `waiting`: either missing acks are requested, or the
+    /// ticket times out.
     due: BTreeSet<(Mono, Ticket)>,
     by_name: BTreeMap<Key, BTreeSet<Ticket>>,
-    /// Number of writes that wait for other members.
-    waiting: usize,
 }
 
-#[derive(Debug)]
-struct Open {
-    due: Mono,
+/// The ticket of a write that is not durable on this node yet.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Opened {
+    pub(super) ticket: Ticket,
     give_up_at: Mono,
-    /// The state of the wait for acks. It is `None` until the write is durable on this
-    /// node.
-    waiting: Option<Waiting>,
 }
 
 /// A write that is durable on this node, and waits for other nodes.
 #[derive(Debug)]
 struct Waiting {
+    due: Mono,
+    give_up_at: Mono,
     key: Box<str>,
     /// The name of this write, and the names of later writes to the same key. An ack for
     /// a later write also counts as an ack for this write.
@@ -83,40 +85,46 @@ impl Tickets {
 
     /// Number of writes that wait for other nodes.
     pub(super) fn waiting(&self) -> usize {
-        self.waiting
+        self.waiting.len()
     }
 
     /// When to call [`Self::on_time`].
     pub(super) fn deadline(&self) -> Option<Mono> {
-        self.due.first().map(|(at, _)| *at)
+        let due = self.due.first().map(|(at, _)| at);
+        self.unstored.keys().take(1).chain(due).min().copied()
     }
 
     // --- inputs ---
 
     /// Opens a ticket for an accepted write.
-    pub(super) fn open(&mut self, give_up_at: Mono) -> Ticket {
+    pub(super) fn open(&mut self, give_up_at: Mono) -> Opened {
         self.last += 1;
         let ticket = Ticket(self.last);
-        let open = Open {
-            due: give_up_at,
-            give_up_at,
-            waiting: None,
-        };
-        self.due.insert((open.due, ticket));
-        self.open.insert(ticket, open);
-        ticket
+        self.unstored
+            .entry(give_up_at)
+            .or_default()
+            .push_back(ticket);
+        Opened { ticket, give_up_at }
     }
 
-    /// Closes the ticket of a write that has completed, failed or timed out. Returns the
-    /// number of members that are known to have stored the write. Returns `None` if the
-    /// ticket was already closed.
-    pub(super) fn close(&mut self, ticket: Ticket) -> Option<usize> {
-        let open = self.open.remove(&ticket)?;
-        self.due.remove(&(open.due, ticket));
-        let Some(waiting) = open.waiting else {
-            return Some(0);
+    /// Ends the wait for this node's disk. Returns `false` if the ticket has already timed out.
+    pub(super) fn close_unstored(&mut self, Opened { ticket, give_up_at }: Opened) -> bool {
+        let Some(tickets) = self.unstored.get_mut(&give_up_at) else {
+            return false;
         };
-        self.waiting -= 1;
+        let index = tickets.iter().position(|it| *it == ticket);
+        let closed = index.and_then(|index| tickets.remove(index));
+        if tickets.is_empty() {
+            self.unstored.remove(&give_up_at);
+        }
+        closed.is_some()
+    }
+
+    /// Ends the wait for other members. Returns the number of members that are known to have
+    /// stored the write, or `None` if the ticket was already closed.
+    fn close(&mut self, ticket: Ticket) -> Option<usize> {
+        let waiting = self.waiting.remove(&ticket)?;
+        self.due.remove(&(waiting.due, ticket));
         for name in waiting.names {
             if let Some(tickets) = self.by_name.get_mut(&name) {
                 tickets.remove(&ticket);
@@ -134,16 +142,19 @@ impl Tickets {
     pub(super) fn wait(
         &mut self,
         now: Mono,
-        ticket: Ticket,
+        opened: Opened,
         entry: &Entry,
         written: Written,
         wanted: usize,
         from: BTreeSet<NodeId>,
     ) {
-        let Some(open) = self.open.get_mut(&ticket) else {
+        if !self.close_unstored(opened) {
             return;
-        };
-        open.waiting = Some(Waiting {
+        }
+        let Opened { ticket, give_up_at } = opened;
+        let waiting = Waiting {
+            due: give_up_at,
+            give_up_at,
             key: entry.key().into(),
             names: Vec::new(),
             written,
@@ -151,8 +162,8 @@ impl Tickets {
             from,
             by: BTreeSet::new(),
             since: now,
-        });
-        self.waiting += 1;
+        };
+        self.waiting.insert(ticket, waiting);
         self.plan(ticket, now + ASK_FIRST);
         self.asked(ticket, entry.name());
     }
@@ -160,8 +171,7 @@ impl Tickets {
     /// Records that this ticket waits for acks of the entry `name`. The method `confirmed` can then
     /// find the ticket by the name in an ack.
     pub(super) fn asked(&mut self, ticket: Ticket, name: Key) {
-        let open = self.open.get_mut(&ticket);
-        if let Some(waiting) = open.and_then(|open| open.waiting.as_mut())
+        if let Some(waiting) = self.waiting.get_mut(&ticket)
             && !waiting.names.contains(&name)
         {
             waiting.names.push(name);
@@ -175,8 +185,7 @@ impl Tickets {
         let tickets = self.by_name.get(name).cloned().unwrap_or_default();
         let mut done = Vec::new();
         for ticket in tickets {
-            let open = self.open.get_mut(&ticket);
-            let Some(waiting) = open.and_then(|open| open.waiting.as_mut()) else {
+            let Some(waiting) = self.waiting.get_mut(&ticket) else {
                 continue;
             };
             if waiting.from.is_empty() || waiting.from.contains(&by) {
@@ -191,18 +200,21 @@ impl Tickets {
         done
     }
 
-    /// Returns the steps that are due, in the order of their times.
+    /// Returns the steps that are due.
     pub(super) fn on_time(&mut self, now: Mono) -> Vec<Due> {
         let mut due = Vec::new();
+        while let Some(first) = self.unstored.first_entry()
+            && *first.key() <= now
+        {
+            let tickets = first.remove().into_iter();
+            due.extend(tickets.map(|ticket| Due::Over { ticket, acked: 0 }));
+        }
         while let Some((at, ticket)) = self.due.first().copied()
             && at <= now
         {
             self.due.pop_first();
-            let Some(open) = self.open.get(&ticket) else {
-                continue;
-            };
-            match &open.waiting {
-                Some(waiting) if now < open.give_up_at => {
+            match self.waiting.get(&ticket) {
+                Some(waiting) if now < waiting.give_up_at => {
                     due.push(Due::Ask(Missing {
                         ticket,
                         key: waiting.key.clone(),
@@ -225,10 +237,10 @@ impl Tickets {
     /// Schedules the next step of a ticket for `at`, or for the ticket's timeout if that
     /// is earlier.
     fn plan(&mut self, ticket: Ticket, at: Mono) {
-        if let Some(open) = self.open.get_mut(&ticket) {
-            self.due.remove(&(open.due, ticket));
-            open.due = at.min(open.give_up_at);
-            self.due.insert((open.due, ticket));
+        if let Some(waiting) = self.waiting.get_mut(&ticket) {
+            self.due.remove(&(waiting.due, ticket));
+            waiting.due = at.min(waiting.give_up_at);
+            self.due.insert((waiting.due, ticket));
         }
     }
 }
@@ -258,9 +270,9 @@ mod tests {
             existed: false,
             acked: 1,
         };
-        let ticket = tickets.open(give_up_at);
-        tickets.wait(ms(0), ticket, &entry, written, 2, BTreeSet::new());
-        (ticket, entry)
+        let opened = tickets.open(give_up_at);
+        tickets.wait(ms(0), opened, &entry, written, 2, BTreeSet::new());
+        (opened.ticket, entry)
     }
 
     #[test]
@@ -276,10 +288,16 @@ mod tests {
                 }
             }
         }
-        assert_eq!(over, [(ms(250), not_even_here, 0), (ms(250), here, 1)]);
+        assert_eq!(
+            over,
+            [(ms(250), not_even_here.ticket, 0), (ms(250), here, 1)]
+        );
         assert_eq!(tickets.waiting(), 0);
         assert!(tickets.confirmed(&entry.name(), BO).is_empty());
-        assert_eq!(tickets.close(not_even_here), None);
+        let later = tickets.open(ms(250));
+        assert!(!tickets.close_unstored(not_even_here));
+        assert!(tickets.close_unstored(later));
+        assert_eq!(tickets.deadline(), None);
     }
 
     #[test]

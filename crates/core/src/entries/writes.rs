@@ -11,11 +11,11 @@ use super::gossip::{self, Gossip};
 use super::held::Cost;
 use super::pending::{Durable, Taken};
 use super::state::{Act, Moment, State};
-use super::store::{Due, Merged};
+use super::store::{Due, Found, Merged};
 use crate::clock::{Mono, Now};
 use crate::entry::{
     Acks, CONTENT_TYPE_BYTES_MAX, Change, Entry, Kind, Lost, PendingWrite, VALUE_BYTES_MAX, Wanted,
-    Write, WriteError, Written,
+    Write, WriteError, Written, names_of,
 };
 use crate::types::{Event, Output};
 
@@ -54,8 +54,9 @@ pub(super) fn accept(
         } => Entry::value_of(key, version, value, content_type, ttl),
         Write::Delete { .. } => Entry::tombstone(key, version),
     };
-    let ticket = state.tickets.open(now.mono.saturating_add(within));
-    state.pending.take(ticket, entry, acks);
+    let opened = state.tickets.open(now.mono.saturating_add(within));
+    state.pending.take(opened, entry, acks);
+    let ticket = opened.ticket;
     Ok(PendingWrite { ticket, version })
 }
 
@@ -121,9 +122,11 @@ pub(super) fn handle_stored(state: &mut State, gossip: &mut Gossip, at: Moment<'
     let mut own = own.into_iter();
     while own.len() > 0 {
         let next = own.as_slice().iter().take(PRELOADED_MAX);
-        state.store.preload(next.map(|it| it.entry.key_bytes()));
-        for taken in own.by_ref().take(PRELOADED_MAX) {
-            publish(state, gossip, at, taken);
+        let names: Vec<_> = next.map(|it| names_of(it.entry.key_bytes())).collect();
+        state.store.preload(&names);
+        for (names, taken) in names.iter().zip(own.by_ref()) {
+            let found = state.store.search_among(names, taken.entry.key_bytes());
+            publish(state, gossip, at, found, taken);
         }
     }
     gossip::confirm(state, confirm);
@@ -132,22 +135,22 @@ pub(super) fn handle_stored(state: &mut State, gossip: &mut Gossip, at: Moment<'
 /// Handles a batch of entries that could not be written to disk. This node's writes in the batch
 /// have no effect, and their callers get an error.
 pub(super) fn handle_failed(state: &mut State, now: Mono, batch: u64, reason: &str, full: bool) {
-    for Taken { ticket, .. } in state.pending.failed(now, batch) {
-        if state.tickets.close(ticket).is_none() {
+    for Taken { opened, .. } in state.pending.failed(now, batch) {
+        if !state.tickets.close_unstored(opened) {
             continue;
         }
         let result = Err(Lost {
             reason: reason.into(),
             full,
         });
+        let ticket = opened.ticket;
         let output = Output::Written { ticket, result };
         state.acts.push_back(Act::Output(output));
     }
 }
 
-fn publish(state: &mut State, gossip: &mut Gossip, at: Moment<'_>, taken: Taken) {
+fn publish(state: &mut State, gossip: &mut Gossip, at: Moment<'_>, found: Found, taken: Taken) {
     let now = at.now;
-    let found = state.store.search(taken.entry.key_bytes());
     let existed = found
         .entry()
         .is_some_and(|entry| state.is_readable(now, entry));
@@ -172,12 +175,13 @@ fn publish(state: &mut State, gossip: &mut Gossip, at: Moment<'_>, taken: Taken)
     if merged != Merged::Old && is_heard {
         gossip.tell(now.mono, taken.entry.clone(), wanted > 1);
     }
-    let Taken { ticket, entry, .. } = taken;
+    let Taken { opened, entry, .. } = taken;
     if wanted > 1 {
         let tickets = &mut state.tickets;
-        tickets.wait(now.mono, ticket, &entry, written, wanted, from);
-    } else if state.tickets.close(ticket).is_some() {
+        tickets.wait(now.mono, opened, &entry, written, wanted, from);
+    } else if state.tickets.close_unstored(opened) {
         let result = Ok(written);
+        let ticket = opened.ticket;
         let output = Output::Written { ticket, result };
         state.acts.push_back(Act::Output(output));
     }

@@ -20,7 +20,7 @@ use crate::event_loop::core_handle::{HandleError, Request};
 use crate::event_loop::journal;
 use crate::event_loop::leave::{Leave, LeaveOutcome};
 use crate::event_loop::replies::Replies;
-use crate::history::History;
+use crate::history::{History, NodeEvent};
 use crate::host::host_ip::HostIp;
 use crate::host::udp::PeerSocket;
 use crate::shared::{Copying, WriteRequest, Writes};
@@ -429,6 +429,8 @@ impl Shell {
     fn take_event(&mut self, event: Event) {
         journal::tell(&event);
         match &event {
+            // This is by far the most frequent event, and it changes no member.
+            Event::SharedChanged { .. } => return self.history.push(NodeEvent::Core(event)),
             Event::Left { acked, wanted } => self.leave.finish(LeaveOutcome {
                 acked: *acked,
                 wanted: *wanted,

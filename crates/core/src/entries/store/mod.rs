@@ -156,16 +156,20 @@ impl Store {
 
     /// Looks up a key. The result is needed to [`merge`](Self::merge) an entry.
     pub(crate) fn search(&self, key: &[u8]) -> Found {
-        let names = names_of(key);
-        let held = self.find(&names, key);
+        self.search_among(&names_of(key), key)
+    }
+
+    /// Like [`Self::search`], for a caller that has already computed [`names_of`] the key.
+    pub(crate) fn search_among(&self, names: &(Key, Key), key: &[u8]) -> Found {
+        let held = self.find(names, key);
         let held = held.map(|(name, held)| (*name, held.entry(&self.origins)));
         let lowest = names.0;
         Found { lowest, held }
     }
 
-    /// Makes the next searches for these keys faster; see [`Tree::preload`].
-    pub(crate) fn preload<'a>(&self, keys: impl ExactSizeIterator<Item = &'a [u8]>) {
-        let names = keys.map(|key| names_of(key).0);
+    /// Makes the next searches among these names faster; see [`Tree::preload`].
+    pub(crate) fn preload(&self, names: &[(Key, Key)]) {
+        let names = names.iter().map(|(lowest, _)| *lowest);
         let last_byte = |held: &Held| held.key_bytes().last().copied();
         self.by_name.preload(names, last_byte);
     }
