@@ -279,18 +279,6 @@ pub(crate) fn entry(entry: &core::Entry, at_ms: u64) -> api::Entry {
     }
 }
 
-pub(crate) fn written(key: &core::EntryKey, written: &core::Written) -> api::Written {
-    let version = written.version;
-    api::Written {
-        key: key.as_str().to_owned(),
-        version: version.to_string(),
-        timestamp: version.timestamp.0,
-        at: api::rfc3339(version.timestamp.ms()),
-        updated_by: version.origin.to_string(),
-        acked: written.acked as u64,
-    }
-}
-
 pub(crate) fn change(change: core::Change) -> api::ChangeKind {
     match change {
         core::Change::Put => api::ChangeKind::Put,

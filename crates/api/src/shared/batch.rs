@@ -1,20 +1,24 @@
 //! Batches: many reads and writes in one request.
 
 use axum::extract::State;
-use dui_client::{Batch, BatchResults, Code, Operation, OperationKind, Problem, Written};
+use axum::http::StatusCode;
+use axum::response::Response;
+use dui_client::{Batch, BatchResults, Code, Operation, OperationKind, Problem};
 use dui_kv::Level;
-use dui_node::core::EntryKey;
-use dui_node::{SharedEntry, SharedWrite};
-use serde::{Deserialize, Serialize, Serializer};
+use dui_node::core::{EntryKey, Written};
+use dui_node::{Buffer, SharedEntry, SharedWrite};
+use serde::Deserialize;
+use std::io::{self, Write};
 use std::time::Duration;
 
 use super::entry_json::{EntryJson, json_bytes, text_bytes};
 use super::write::{Options, TTL_MAX, WriteQuery, write};
+use super::written_json::WrittenJson;
 use super::{VALUE_BYTES_MAX, outcome, owner, unknown};
 use crate::access::auth::Principal;
 use crate::access::permission::check_key;
 use crate::app::App;
-use crate::exchange::answer::Json;
+use crate::exchange::answer::json_response;
 use crate::exchange::ask::ask;
 use crate::exchange::body::Body;
 use crate::exchange::few::few;
@@ -42,33 +46,11 @@ struct Sent {
     operations: Vec<Operation>,
 }
 
-/// The results, in the JSON format of [`BatchResults`]. Each entry is copied only when
-/// it is serialized.
-#[derive(Serialize)]
-pub(crate) struct Answer {
-    results: Vec<Outcome>,
-}
-
-/// One result in the form of [`dui_client::BatchResult`].
-#[derive(Default, Serialize)]
-struct Outcome {
-    status: u16,
-    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "entry_json")]
-    entry: Option<SharedEntry>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    written: Option<Written>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    problem: Option<Problem>,
-}
-
-fn entry_json<S: Serializer>(
-    found: &Option<SharedEntry>,
-    serializer: S,
-) -> Result<S::Ok, S::Error> {
-    let found = found.as_ref();
-    found
-        .map(|found| EntryJson(&found.entry, found.at_ms))
-        .serialize(serializer)
+/// The result of one operation.
+enum Outcome {
+    Written(StatusCode, EntryKey, Written),
+    Found(SharedEntry),
+    Failed(Box<Problem>),
 }
 
 /// Do many reads and writes in one request.
@@ -92,7 +74,7 @@ pub(crate) async fn batch(
     options: Options,
     in_flight: InFlight,
     Body(body): Body,
-) -> Result<Json<Answer>, Refusal> {
+) -> Result<Response, Refusal> {
     let operations = parse(&body, &options)?;
     drop(body);
     let count = operations.len();
@@ -101,8 +83,8 @@ pub(crate) async fn batch(
     let keys = operations.iter().map(|it| text_bytes(&it.key));
     in_flight.answer_now(count * WRITTEN_BYTES + keys.sum::<usize>())?;
 
-    let mut results: Vec<Outcome> = Vec::with_capacity(count);
-    results.resize_with(count, Outcome::default);
+    let mut results: Vec<Option<Outcome>> = Vec::with_capacity(count);
+    results.resize_with(count, || None);
     let (mut writes, mut written) = (Vec::new(), Vec::new());
     let (mut keys, mut read) = (Vec::new(), Vec::new());
     for (index, operation) in operations.into_iter().enumerate() {
@@ -129,11 +111,7 @@ pub(crate) async fn batch(
         let done = write(&app, writes, options).await?;
         for ((index, key), result) in written.into_iter().zip(done) {
             results[index] = match outcome(&key, result) {
-                Ok((status, written)) => Outcome {
-                    status: status.as_u16(),
-                    written: Some(written),
-                    ..Outcome::default()
-                },
+                Ok((status, written)) => Some(Outcome::Written(status, key, written)),
                 Err(refusal) => failed(refusal),
             };
         }
@@ -145,24 +123,56 @@ pub(crate) async fn batch(
             results[index] = match within_limit(&key, found, &mut bytes) {
                 Err(refusal) => failed(refusal),
                 Ok(found) => match in_flight.answer_more(json_bytes(&found.entry)).await {
-                    Ok(()) => Outcome {
-                        status: 200,
-                        entry: Some(found),
-                        ..Outcome::default()
-                    },
+                    Ok(()) => Some(Outcome::Found(found)),
                     Err(refusal) if wrote => failed(refusal),
                     Err(refusal) => return Err(refusal),
                 },
             };
         }
     }
-    Ok(Json(Answer { results }))
+    let mut json = Buffer::default();
+    // Writing to a buffer cannot fail.
+    _ = encode(&mut json, results.into_iter().flatten());
+    Ok(json_response(json))
+}
+
+/// Writes the results in the form of [`BatchResults`].
+fn encode(json: &mut Buffer, results: impl Iterator<Item = Outcome>) -> io::Result<()> {
+    let mut written_json = WrittenJson::default();
+    json.push(br#"{"results":["#);
+    for (index, result) in results.enumerate() {
+        if index > 0 {
+            json.push(b",");
+        }
+        json.push(br#"{"status":"#);
+        match result {
+            Outcome::Written(status, key, written) => {
+                json.push(status.as_str().as_bytes());
+                json.push(br#","written":"#);
+                written_json.append(json, &key, written)?;
+            }
+            Outcome::Found(found) => {
+                json.push(br#"200,"entry":"#);
+                serde_json::to_writer(&mut *json, &EntryJson(&found.entry, found.at_ms))?;
+            }
+            Outcome::Failed(problem) => {
+                write!(json, r#"{},"problem":"#, problem.status)?;
+                serde_json::to_writer(&mut *json, &problem)?;
+            }
+        }
+        json.push(b"}");
+    }
+    json.write_all(b"]}")
 }
 
 /// Reads the operations of a batch. There must be at least one.
 fn parse(body: &[u8], options: &Options) -> Result<Vec<Operation>, Refusal> {
     let bad = |detail: String| Refusal::new(Code::BadRequest, detail);
-    let sent = serde_json::from_slice(body);
+    // One check of the whole body is faster than a check of each string.
+    let sent = match str::from_utf8(body) {
+        Ok(text) => serde_json::from_str(text),
+        Err(why) => Err(serde::de::Error::custom(why)),
+    };
     let Sent { operations } =
         sent.map_err(|why| bad(format!("the body is not a valid batch: {why}")))?;
     if options.ttl.is_some() {
@@ -245,11 +255,6 @@ fn plan(operation: Operation) -> Result<Plan, Refusal> {
     })
 }
 
-fn failed(refusal: Refusal) -> Outcome {
-    let problem = refusal.into_problem();
-    Outcome {
-        status: problem.status,
-        problem: Some(problem),
-        ..Outcome::default()
-    }
+fn failed(refusal: Refusal) -> Option<Outcome> {
+    Some(Outcome::Failed(refusal.into_problem().into()))
 }

@@ -6,6 +6,7 @@ pub(crate) mod keys;
 mod owner;
 mod page;
 mod write;
+mod written_json;
 
 use axum::extract::{Request, State};
 use axum::http::header::ETAG;
@@ -13,8 +14,8 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use dui_client::{Code, Entry, EntryList, Problem, Written};
 use dui_kv::Level;
-use dui_node::core::EntryKey;
-use dui_node::{SharedWrite, WriteFailure, WriteResult};
+use dui_node::core::{self, EntryKey};
+use dui_node::{Buffer, SharedWrite, WriteFailure, WriteResult};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
@@ -23,7 +24,7 @@ use crate::access::auth::Principal;
 use crate::access::permission::{check_key, check_prefix};
 use crate::app::App;
 use crate::control::convert;
-use crate::exchange::answer::Json;
+use crate::exchange::answer::{Json, json_response};
 use crate::exchange::ask::ask;
 use crate::exchange::body::Body;
 use crate::exchange::etag::{etag, is_known};
@@ -37,6 +38,7 @@ use crate::exchange::target::{MaybeTarget, Target};
 
 use page::Wanted;
 use write::{Options, WriteQuery, write};
+use written_json::WrittenJson;
 
 /// The largest value of an entry in bytes.
 pub(crate) const VALUE_BYTES_MAX: usize = dui_node::core::entry::VALUE_BYTES_MAX;
@@ -284,12 +286,15 @@ async fn write_one(app: &App, wish: SharedWrite, key: EntryKey, options: Options
     let result = results.into_iter().next();
     let result = result.ok_or_else(|| Refusal::new(Code::Internal, "no result came back"))?;
     let (status, written) = outcome(&key, result)?;
-    let etag = etag(&written.version);
-    Ok((status, [(ETAG, etag)], Json(written)).into_response())
+    let etag = etag(written.version);
+    let mut json = Buffer::default();
+    // Writing to a buffer cannot fail.
+    _ = WrittenJson::default().append(&mut json, &key, written);
+    Ok((status, [(ETAG, etag)], json_response(json)).into_response())
 }
 
 /// The answer to a write. The status is 201 if the key had no value before.
-fn outcome(key: &EntryKey, result: WriteResult) -> Result<(StatusCode, Written), Refusal> {
+fn outcome(key: &EntryKey, result: WriteResult) -> Result<(StatusCode, core::Written), Refusal> {
     match result {
         Ok(done) => {
             let status = if done.existed {
@@ -297,7 +302,7 @@ fn outcome(key: &EntryKey, result: WriteResult) -> Result<(StatusCode, Written),
             } else {
                 StatusCode::CREATED
             };
-            Ok((status, convert::written(key, &done)))
+            Ok((status, done))
         }
         Err(WriteFailure::Unknown) => Err(unknown(key)),
         Err(failure) => Err(failure.into()),
