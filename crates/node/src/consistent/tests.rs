@@ -66,7 +66,7 @@ async fn leader() -> (Arc<Replica>, Group) {
     see(
         &replica,
         led_by(ANN, watch.status().term),
-        Some(group.clone()),
+        Some(group.clone().into()),
     );
     let place = timeout(PATIENCE, replica.leader(None)).await.unwrap();
     assert_eq!(place, Place::Here);
@@ -252,10 +252,10 @@ async fn a_leader_without_a_majority_takes_no_changes() {
         is_doubted: true,
         ..led_by(ANN, term)
     };
-    see(&replica, doubted, Some(group.clone()));
+    see(&replica, doubted, Some(group.clone().into()));
     let refused = replica.write(put("a", 0)).await;
     assert!(matches!(refused, Err(Error::NoLeader(_))), "{refused:?}");
-    see(&replica, led_by(ANN, term), Some(group.clone()));
+    see(&replica, led_by(ANN, term), Some(group.clone().into()));
     replica.write(put("a", 0)).await.unwrap();
     replica.stop();
     group.stop().await;
