@@ -15,6 +15,7 @@ use super::roster::spread::Spread;
 use super::watch::feed::Feeds;
 use super::watch::sources::Sources;
 use super::watch::taps::Taps;
+use super::watch::turns::Turns;
 use crate::managers::ManagersState;
 use crate::rpc::RpcClient;
 
@@ -25,6 +26,7 @@ pub(crate) struct State {
     pub(super) feeds: Feeds,
     pub(super) sources: Sources,
     pub(super) taps: Taps,
+    pub(super) turns: Turns,
     /// Set while a task looks out for the loss of the leader.
     pub(super) sentry: Mutex<Option<watch::Receiver<()>>>,
     pub(super) openings: Semaphore,
@@ -49,6 +51,7 @@ impl State {
             ),
             sources: Sources::default(),
             taps: Taps::default(),
+            turns: Turns::default(),
             sentry: Mutex::default(),
             openings: Semaphore::new(OPENINGS_MAX),
             gatherings: Gatherings::default(),

@@ -84,6 +84,10 @@ impl Links {
         adapters.push(adapter);
     }
 
+    pub(crate) fn has_leases(&self) -> bool {
+        lock(&self.renewed_at).is_some_and(|at| at.elapsed() < LEASED_FOR)
+    }
+
     /// The link to `to`, if it is open.
     pub(crate) fn open(&self, to: NodeId, method: Method) -> Option<Arc<Link>> {
         if method == Method::Renew {
@@ -129,7 +133,7 @@ impl Links {
         let start = || {
             let (stage, stages) = watch::channel(Stage::Connecting);
             let (rpc, replica) = (self.rpc.clone(), self.replica.clone());
-            let has_leases = lock(&self.renewed_at).is_some_and(|at| at.elapsed() < LEASED_FOR);
+            let has_leases = self.has_leases();
             self.runtime
                 .spawn(run(rpc, replica, (key.0, has_leases), stage, other));
             stages

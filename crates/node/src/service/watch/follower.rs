@@ -14,6 +14,10 @@ use crate::service::forward::method::Method;
 
 /// How long a follower has to accept a stream. After that, the leader is asked.
 const ACCEPT_MAX: Duration = Duration::from_secs(2);
+/// For how long a follower gets no streams if it is silent, or too old.
+const UNFIT_FOR: Duration = Duration::from_secs(30);
+/// The same after an error. It is short, or a rolling restart would leave only the leader.
+const FAILED_FOR: Duration = Duration::from_secs(2);
 
 /// A voter accepts a stream with this message. An older one sends an empty message, even for a client
 /// that only the leader knows.
@@ -42,7 +46,8 @@ impl Service {
         match timeout(ACCEPT_MAX, opening).await {
             Ok(Ok(Some(channel))) => return Some((voter, channel)),
             Ok(Err(Error::Denied(_))) => {}
-            _ => state.sources.avoid(voter),
+            Ok(Err(_)) => state.sources.avoid(voter, FAILED_FOR),
+            Ok(Ok(None)) | Err(_) => state.sources.avoid(voter, UNFIT_FOR),
         }
         None
     }
@@ -52,7 +57,7 @@ impl Service {
         if !error.is_undelivered() && !error.is_interruption() {
             return error;
         }
-        self.state().sources.avoid(voter);
+        self.state().sources.avoid(voter, FAILED_FOR);
         match self.replica().place() {
             Some(_) => Error::ConnectionLost,
             None => error,

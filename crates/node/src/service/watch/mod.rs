@@ -18,3 +18,4 @@ pub(super) mod sources;
 mod streams;
 mod tap;
 pub(super) mod taps;
+pub(super) mod turns;

@@ -13,7 +13,7 @@ use prost::Message;
 use prost::bytes::Bytes;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, sleep, timeout};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, sleep, timeout, timeout_at};
 
 use super::answer::{Answer, reason_for};
 use super::feed::Feed;
@@ -116,13 +116,21 @@ impl Service {
         requests: Items<WatchRequest>,
     ) -> Result<Items<WatchReply>, Error> {
         let until = Instant::now() + self.patience();
+        let mut turn = None;
         let path = loop {
             if self.consistent.has_copy() {
                 return self.watch_here(requests);
             }
+            if turn.is_none() {
+                turn = self.state().turns.take().await;
+            }
             let place @ Place::There(node) = self.leader(until).await? else {
                 return self.watch_here(requests);
             };
+            if self.state().links.has_leases() {
+                // Leases come first: they expire, while events wait in the history.
+                let _ = timeout_at(until, self.state().links.reach(node, Method::Renew)).await;
+            }
             if let Some((voter, channel)) = self.open_at_follower(node).await {
                 let service = self.clone();
                 let lost = move |error| service.lost_follower(voter, error);

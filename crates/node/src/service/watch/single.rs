@@ -53,14 +53,9 @@ impl Service {
     async fn tap(&self, request: WatchCreateRequest) -> Result<(Watched, Option<Reader>), Error> {
         // In a task, because other watches wait for this one, even if nobody polls it.
         let service = self.clone();
-        let opening = async move { timeout(TIME_MAX, service.join_or_open(request)).await };
-        let opened = self
-            .state()
-            .runtime
-            .spawn(opening)
-            .await
-            .map_err(|_| Error::Stopped)?;
-        opened.unwrap_or(Err(Error::ConnectionLost))
+        let opening = async move { service.join_or_open(request).await };
+        let opened = self.state().runtime.spawn(opening).await;
+        opened.unwrap_or(Err(Error::Stopped))
     }
 
     async fn join_or_open(
@@ -79,13 +74,13 @@ impl Service {
             0 => created.header.revision + 1,
             start => start,
         };
-        let mut newest = slot.lock().await;
+        let mut newest = soon(slot.lock()).await?;
         // This reader makes the tap keep what arrives meanwhile.
         let waiting = newest.upgrade().and_then(|tap| tap.join(i64::MAX));
         if waiting.is_some() {
             drop(newest);
             let created = self.confirm(&request).await;
-            newest = slot.lock().await;
+            newest = soon(slot.lock()).await?;
             if let Ok(created) = created
                 && let Some(reader) = newest.upgrade().and_then(|tap| tap.join(start(&created)))
             {
@@ -93,7 +88,7 @@ impl Service {
             }
         }
         let mut source = self.open_single(request.clone()).await?;
-        let created = source.next().await.ok_or(Error::ConnectionLost)??;
+        let created = soon(source.next()).await?.ok_or(Error::ConnectionLost)??;
         let (tap, reader) = Tap::open(source, start(&created));
         // A working tap is ahead of this one, and so the better one for new watches.
         if waiting.is_none() {
@@ -131,4 +126,10 @@ impl Service {
         };
         Ok(replies.map(typed).boxed())
     }
+}
+
+async fn soon<T>(step: impl Future<Output = T>) -> Result<T, Error> {
+    timeout(TIME_MAX, step)
+        .await
+        .map_err(|_| Error::ConnectionLost)
 }

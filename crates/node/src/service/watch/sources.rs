@@ -13,24 +13,21 @@ use tokio::time::Instant;
 
 use crate::managers::lock;
 
-/// For how long a follower gets no streams after it has failed one.
-const AVOIDED_FOR: Duration = Duration::from_secs(30);
-
 #[derive(Default)]
 pub(crate) struct Sources {
     order: RandomState,
+    /// Until when a voter is avoided.
     failed: Mutex<BTreeMap<NodeId, Instant>>,
 }
 
 impl Sources {
-    /// Avoids `voter` for a while.
-    pub(super) fn avoid(&self, voter: NodeId) {
-        lock(&self.failed).insert(voter, Instant::now());
+    pub(super) fn avoid(&self, voter: NodeId, time: Duration) {
+        lock(&self.failed).insert(voter, Instant::now() + time);
     }
 
     pub(super) fn choose(&self, voters: Vec<NodeId>) -> Option<NodeId> {
         let mut failed = lock(&self.failed);
-        failed.retain(|_, at| at.elapsed() < AVOIDED_FOR);
+        failed.retain(|_, until| Instant::now() < *until);
         let voters = voters.into_iter().filter(|id| !failed.contains_key(id));
         voters.min_by_key(|id| self.order.hash_one(id))
     }
@@ -48,9 +45,9 @@ mod tests {
             let choose = || worker.choose(voters.into()).expect("two voters work");
             let first = choose();
             counts[first.0 as usize] += 1;
-            worker.avoid(voters[0]);
+            worker.avoid(voters[0], Duration::from_secs(1));
             assert_eq!(choose() != first, first == voters[0]);
-            tokio::time::advance(AVOIDED_FOR).await;
+            tokio::time::advance(Duration::from_secs(1)).await;
             assert_eq!(choose(), first);
         }
         assert!(counts.iter().all(|count| *count > 750), "{counts:?}");
