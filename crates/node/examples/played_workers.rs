@@ -18,9 +18,13 @@ use dui_node::service::{self, Lease, Service, Watch};
 use dui_node::{Handle, Node, Options, Provider};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use serde_json::json;
-use tokio::runtime::Builder;
+use tokio::runtime;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
+
+/// That of real workers.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const TTL: Duration = Duration::from_secs(10);
 const NEWS_EVERY: Duration = Duration::from_secs(1);
@@ -45,11 +49,13 @@ async fn main() -> Result<(), Box<dyn Error>> {
     };
     let (workers, watches): (usize, usize) = (workers.parse()?, watches.parse()?);
     let discovery = vec![Provider::Static(vec![seed.parse::<SocketAddr>()?.into()])];
-    let handle = start(Options {
+    let options = Options {
         role: Role::Worker,
         discovery,
         ..Options::default()
-    })?;
+    };
+    let node = runtime()?.spawn(Node::start(options)).await??;
+    let handle = node.handle();
     let writer = handle.service().with_timeout(PATIENCE);
     handle.consistent().leader(PATIENCE).await?;
 
@@ -65,7 +71,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
         })
     };
     let keys: Vec<_> = (0..watches.max(1)).map(key).collect();
-    let starts = stream::iter(0..workers).map(|at| begin(&handle, at, &keys));
+    let readers = runtime()?;
+    let starts = stream::iter(0..workers).map(|at| begin(&handle, &readers, at, &keys));
     let leases: Vec<Lease> = starts.buffer_unordered(STARTING).try_collect().await?;
     tokio::spawn(write_news(writer.clone()));
 
@@ -85,25 +92,27 @@ async fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Runs the real worker on a thread of its own, so that the played ones do not delay its gossip.
-fn start(options: Options) -> Result<Handle, Box<dyn Error>> {
-    let runtime = Builder::new_current_thread().enable_all().build()?;
-    let (started, handle) = std::sync::mpsc::channel();
-    std::thread::spawn(move || {
-        runtime.block_on(async {
-            let node = Node::start(options).await;
-            let _ = started.send(node.as_ref().map(Node::handle).map_err(ToString::to_string));
-            std::future::pending::<()>().await;
-        })
-    });
-    Ok(handle.recv()??)
+/// Starts a runtime on another thread. The real worker has one, and so have the readers of the
+/// watches, as the API of a node has. Neither then holds up the links.
+fn runtime() -> std::io::Result<runtime::Handle> {
+    let runtime = runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let handle = runtime.handle().clone();
+    std::thread::spawn(move || runtime.block_on(std::future::pending::<()>()));
+    Ok(handle)
 }
 
-async fn begin(node: &Handle, at: usize, keys: &[Arc<Key>]) -> Result<Lease, service::Error> {
+async fn begin(
+    node: &Handle,
+    readers: &runtime::Handle,
+    at: usize,
+    keys: &[Arc<Key>],
+) -> Result<Lease, service::Error> {
     let worker = node.played_worker([127, 1, (at >> 8) as u8, at as u8].into());
     let lease = worker.lease(TTL).await?;
     for key in keys {
-        tokio::spawn(follow(worker.watch(&*key.name).await?, at, key.clone()));
+        readers.spawn(follow(worker.watch(&*key.name).await?, at, key.clone()));
     }
     Ok(lease)
 }
