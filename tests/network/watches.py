@@ -83,11 +83,13 @@ class Watches(Story):
                 self.assertIn(text, client.text(), f"{kind} at {node.name}")
             self.says(self.curl(node, "/v1/watch?consistent=t"), "no_leader")
 
-    def test_nodes_that_lose_only_the_leader_end_their_streams_and_dui_moves_on(self):
+    def test_nodes_that_lose_the_leader_end_their_streams_and_dui_moves_on(self):
         cut_off = [self.follower, self.worker]
         streams = {node: self.streams(node) for node in cut_off}
         watch = self.says(self.dui([*cut_off, self.third], "watch", "--consistent", "t", "--json"), "progress")
         net.partition([node.host for node in cut_off], [self.leader.host], table=self.bridge)
+        # Any voter that follows the leader could serve the watches of the worker.
+        net.partition([self.worker.host], [self.third.host], table=self.bridge)
         self.leader.put("/v1/consistent/t", b"second")
         self.says(watch, "second")
         self.leader.put("/v1/consistent/t", b"third")
