@@ -62,6 +62,7 @@ fn is_found(name: &str, rules: &[&str]) {
     is_found_among(0..MISTAKE_SEEDS, name, rules);
 }
 
+/// Like [`is_found`]. A rare bug is sought from the first seed that shows it, which saves minutes.
 fn is_found_among(mut seeds: impl Iterator<Item = u64>, name: &str, rules: &[&str]) {
     let mistake = Mistake::ALL.into_iter().find(|one| one.name() == name);
     assert!(mistake.is_some(), "{name}");
@@ -87,7 +88,11 @@ fn a_follower_that_reads_before_the_read_index_is_found() {
 
 #[test]
 fn a_read_index_without_a_majority_is_found() {
-    is_found("minority-read", &["registers", "revisions"]);
+    is_found_among(
+        29..MISTAKE_SEEDS,
+        "minority-read",
+        &["registers", "revisions"],
+    );
 }
 
 #[test]
@@ -97,7 +102,11 @@ fn a_write_that_is_acknowledged_before_the_sync_is_found() {
 
 #[test]
 fn a_response_that_passes_for_the_whole_window_is_found() {
-    is_found("acknowledged-window", &["registers", "revisions"]);
+    is_found_among(
+        23..MISTAKE_SEEDS,
+        "acknowledged-window",
+        &["registers", "revisions"],
+    );
 }
 
 #[test]
@@ -113,7 +122,11 @@ fn a_leader_that_ends_sessions_is_found() {
 
 #[test]
 fn a_lost_tail_that_passes_for_a_crash_is_found() {
-    is_found("trusted-tail", &["registers", "revisions"]);
+    is_found_among(
+        19..MISTAKE_SEEDS,
+        "trusted-tail",
+        &["registers", "revisions"],
+    );
 }
 
 #[test]
