@@ -191,6 +191,8 @@ impl Schedule {
     fn prune(&self, new: &Saved) -> io::Result<()> {
         let mut others = self.list()?;
         others.retain(|it| self.counts(it, &new.cluster) && it.name() != new.name());
+        // These have appeared while the backup was written.
+        others.retain(|it| !self.is_ahead(it));
         let mut surplus = others.iter().rev().skip(self.keep - 1);
         surplus.try_for_each(|old| remove(&self.dir.join(old.name())))
     }
