@@ -8,6 +8,7 @@ use dui_core::NodeId;
 use dui_managers::state::Command;
 use dui_managers::version::ClusterVersion;
 use futures_util::future::join_all;
+use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{sleep, timeout};
 
 use super::{Group, GroupError, Lane};
@@ -61,9 +62,10 @@ impl Group {
     /// Waits a moment for the version `needed`: a new leader raises it at once if it can. Returns a
     /// manager that holds it back.
     async fn lacking(&self, needed: ClusterVersion) -> Option<NodeId> {
-        let mut agreed = self.agreed.clone();
-        let raised = agreed.wait_for(|it| it.state.version() >= needed);
-        let is_raised = matches!(timeout(2 * AGAIN, raised).await, Ok(Ok(_)));
+        // Unlike `agreed`, the metrics wake several waiting writes in an order that a seed repeats.
+        let mut metrics = self.raft.data_metrics();
+        let raised = async { while self.version() < needed && metrics.changed().await.is_ok() {} };
+        let is_raised = timeout(2 * AGAIN, raised).await.is_ok() && self.version() >= needed;
         (!is_raised).then(|| self.holding_back().first().copied().unwrap_or(self.me()))
     }
 
