@@ -17,7 +17,7 @@ const ACCEPT_MAX: Duration = Duration::from_secs(2);
 /// For how long a follower gets no streams if it is silent, or too old.
 const UNFIT_FOR: Duration = Duration::from_secs(30);
 /// The same after an error. It is short, or a rolling restart would leave only the leader.
-const FAILED_FOR: Duration = Duration::from_secs(2);
+pub(super) const FAILED_FOR: Duration = Duration::from_secs(2);
 
 /// A voter accepts a stream with this message. An older one sends an empty message, even for a client
 /// that only the leader knows.

@@ -17,7 +17,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, sleep, tim
 
 use super::answer::{Answer, reason_for};
 use super::feed::Feed;
-use super::follower::greet;
+use super::follower::{FAILED_FOR, greet};
 use super::messages::{RequestUnion, WatchRequest, WatchResponse, Watched};
 use crate::consistent::Place;
 use crate::service::access::Service;
@@ -115,9 +115,9 @@ impl Service {
         &self,
         requests: Items<WatchRequest>,
     ) -> Result<Items<WatchReply>, Error> {
-        let until = Instant::now() + self.patience();
+        let mut until = Instant::now() + self.patience();
         let mut turn = None;
-        let path = loop {
+        let (leader, path) = loop {
             if self.consistent.has_copy() {
                 return self.watch_here(requests);
             }
@@ -131,22 +131,33 @@ impl Service {
                 // Leases come first: they expire, while events wait in the history.
                 let _ = timeout_at(until, self.state().links.reach(node, Method::Renew)).await;
             }
+            let asked = Instant::now();
             if let Some((voter, channel)) = self.open_at_follower(node).await {
                 let service = self.clone();
                 let lost = move |error| service.lost_follower(voter, error);
                 return Ok(relay(channel, requests).map_err(lost).boxed());
             }
+            // A silent follower must not use up the time of the leader.
+            until += asked.elapsed();
             match self.reach(node, Method::Watch, until).await {
                 Err(_) if Instant::now() + PAUSE_MAX < until => {
                     let _ = timeout(PAUSE_MAX, self.consistent.other_leader(Some(place))).await;
                 }
-                reached => break reached?,
+                reached => break (node, reached?),
             }
         };
         match path {
             Path::Link(link) => {
                 let channel = link.open(Method::Watch, &self.credentials(), false);
-                greet(&channel).await?;
+                if let Err(error) = greet(&channel).await {
+                    if error.is_undelivered() {
+                        // This node still knows a leader, so it would let the client try again at once.
+                        self.state().sources.avoid(leader, FAILED_FOR);
+                        drop(turn);
+                        sleep(REFUSAL_DELAY).await;
+                    }
+                    return Err(error);
+                }
                 Ok(relay(channel, requests))
             }
             Path::Older(node, adapter) => {

@@ -3,6 +3,8 @@
 //! On a node without a copy, such watches share a [tap](super::tap) if they have the same keys,
 //! options and credentials. So a voter sends each change once to this node.
 
+use std::sync::Weak;
+
 use dui_kv::{RangeRequest, WatchCreateRequest};
 use futures_util::stream::{self, StreamExt};
 use prost::Message;
@@ -74,15 +76,17 @@ impl Service {
             0 => created.header.revision + 1,
             start => start,
         };
-        let mut newest = soon(slot.lock()).await?;
+        // An equal watch can wait long for its turn on a slow link. Then this one shares nothing.
+        let mut newest = soon(slot.lock()).await.ok();
+        let join = |tap: Option<&Weak<Tap>>, start| tap?.upgrade()?.join(start);
         // This reader makes the tap keep what arrives meanwhile.
-        let waiting = newest.upgrade().and_then(|tap| tap.join(i64::MAX));
+        let waiting = join(newest.as_deref(), i64::MAX);
         if waiting.is_some() {
             drop(newest);
             let created = self.confirm(&request).await;
-            newest = soon(slot.lock()).await?;
+            newest = soon(slot.lock()).await.ok();
             if let Ok(created) = created
-                && let Some(reader) = newest.upgrade().and_then(|tap| tap.join(start(&created)))
+                && let Some(reader) = join(newest.as_deref(), start(&created))
             {
                 return Ok((created, Some(reader)));
             }
@@ -91,7 +95,9 @@ impl Service {
         let created = soon(source.next()).await?.ok_or(Error::ConnectionLost)??;
         let (tap, reader) = Tap::open(source, start(&created));
         // A working tap is ahead of this one, and so the better one for new watches.
-        if waiting.is_none() {
+        if let Some(mut newest) = newest
+            && waiting.is_none()
+        {
             *newest = tap;
         }
         let reader = (!created.canceled).then_some(reader);
