@@ -104,6 +104,13 @@ class Watches(Story):
             node.process.signal(signal.SIGSTOP)
         self.all_end(streams)
 
+    def test_equal_watches_open_behind_a_slow_link(self):
+        # A worker opens one stream in each round trip, so the last ones wait for over five seconds.
+        self.worker.host.worsen(delay_ms=150)
+        watches = [self.curl(self.worker, f"/v1/watch?consistent=p{number // 2}") for number in range(50)]
+        for watch in watches:
+            self.says(watch, "progress")
+
     def test_an_election_ends_no_watch(self):
         watches = [self.etcdctl(node) for node in (self.follower, self.third, self.worker)]
         self.leader.process.kill()
