@@ -1,7 +1,7 @@
 //! Tuning: the adjustable parameters of the protocol.
 //!
 //! Every node uses [`Tuning::default`]. The simulator also uses other values,
-//! to measure their effects. `docs/tuning.md` shows the results.
+//! to measure their effects. `docs/internals/tuning.md` shows the results.
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! Trust: the secrets of a cluster that `dui init` has made, and how hosts get their part.
 //!
-//! docs/protocol.md explains the design.
+//! docs/internals/protocol.md explains the design.
 
 mod authority;
 pub(crate) mod door;

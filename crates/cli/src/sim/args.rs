@@ -41,7 +41,7 @@ pub(crate) struct SimArgs {
     /// Seed for all random numbers. The same seed gives the same results.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Changes a constant of the protocol. You can repeat the flag. See docs/tuning.md.
+    /// Changes a constant of the protocol. You can repeat the flag. See docs/internals/tuning.md.
     #[arg(long, value_name = "CONSTANT=VALUE", value_parser = constant)]
     set: Vec<Constant>,
     /// Writes a plot of the results.

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use super::message::PACKET_BYTES_MAX;
 
-/// A request in a connectivity test (`dui doctor`); see `docs/protocol.md`.
+/// A request in a connectivity test (`dui doctor`); see `docs/internals/protocol.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Examine {
     /// The random id of the examination.
