@@ -1,8 +1,11 @@
-//! Backup: a file that contains the replicated state of the managers.
+//! Backup: a file that contains the replicated state of the managers, and the shared entries.
 //!
 //! ```text
 //!   magic 8 · version 4 · zeros 4 · length 8 · check 32 (BLAKE3 of all else) · body
 //! ```
+//!
+//! In version 1, the body ends with the state. In version 2, the shared entries follow it, each as
+//! `length 4 · entry`.
 //!
 //! The file contains neither the Raft log nor the list of voters. A restore creates a new Raft
 //! group, which has its own log and its own voters.
@@ -12,9 +15,12 @@
 //! file. So the state is encoded three times: to compute the length, to compute the checksum, and
 //! to write the file.
 
-use std::iter;
+mod shared;
 
-use dui_core::ClusterName;
+use std::iter;
+use std::sync::Arc;
+
+use dui_core::{ClusterName, Entry};
 use prost::Message;
 use prost::encoding::{
     DecodeContext, WireType, decode_key, decode_varint, encode_key, encode_varint, skip_field,
@@ -25,9 +31,10 @@ use crate::state::format::{BadRecord, cluster_in, clusters_out, whole};
 use crate::state::{self, State};
 
 const MAGIC: &[u8; 8] = b"duibckup";
-/// The newest version of the backup format that dui can read. New backups are written in
-/// this version.
-pub const VERSION: u32 = 1;
+/// The newest version of the backup format that dui can read.
+pub const VERSION: u32 = 2;
+/// The version without shared entries, which all releases read.
+const STATE_ONLY: u32 = 1;
 const CHECK: std::ops::Range<usize> = 24..56;
 /// The Protobuf field number of the state. The state is the last field of the body.
 const STATE: u32 = 5;
@@ -98,8 +105,20 @@ impl Backup {
     /// For a million entries, the iteration takes seconds. Most of this time passes before the
     /// first piece is returned. So run the iterator on another thread.
     pub fn pieces(self) -> impl Iterator<Item = Vec<u8>> + Send {
-        let state = self.encoded_state();
-        iter::once_with(move || self.head()).chain(state)
+        self.pieces_with(None)
+    }
+
+    /// The same, for a file that also has shared entries.
+    #[doc(hidden)]
+    pub fn pieces_with(self, shared: Option<Vec<Entry>>) -> impl Iterator<Item = Vec<u8>> + Send {
+        let version = if shared.is_some() {
+            VERSION
+        } else {
+            STATE_ONLY
+        };
+        let shared: Arc<[Entry]> = shared.unwrap_or_default().into();
+        let rest = self.encoded_state().chain(shared::pieces(shared.clone()));
+        iter::once_with(move || self.head(version, shared)).chain(rest)
     }
 
     /// Encodes the backup as the bytes of a file.
@@ -108,7 +127,7 @@ impl Backup {
         pieces.concat()
     }
 
-    /// Decodes a backup from the bytes of a file.
+    /// Decodes a backup from the bytes of a file. Its shared entries are left out.
     ///
     /// # Errors
     /// [`BadBackup`], if the file is not a valid backup.
@@ -119,7 +138,7 @@ impl Backup {
     }
 
     /// Encodes the part of the file that comes before the replicated state.
-    fn head(&self) -> Vec<u8> {
+    fn head(&self, version: u32, shared: Arc<[Entry]>) -> Vec<u8> {
         let state_bytes: usize = self.encoded_state().map(|piece| piece.len()).sum();
         let mut fields = Proto {
             name: self.name.as_str().into(),
@@ -132,12 +151,12 @@ impl Backup {
         encode_varint(state_bytes as u64, &mut fields);
 
         let mut head = MAGIC.to_vec();
-        head.extend(VERSION.to_be_bytes());
+        head.extend(version.to_be_bytes());
         head.extend([0; 4]);
-        head.extend(((fields.len() + state_bytes) as u64).to_be_bytes());
+        head.extend(((fields.len() + state_bytes + shared::length(&shared)) as u64).to_be_bytes());
         let mut hasher = blake3::Hasher::new();
         hasher.update(&head).update(&fields);
-        for piece in self.encoded_state() {
+        for piece in self.encoded_state().chain(shared::pieces(shared)) {
             hasher.update(&piece);
         }
         head.extend(hasher.finalize().as_bytes());
@@ -172,11 +191,16 @@ pub struct Loading {
 struct Body {
     hasher: blake3::Hasher,
     state: Result<state::Loading, BadRecord>,
+    state_bytes_left: u64,
+    shared: shared::Loading,
 }
 
 impl Body {
     fn read(&mut self, piece: &[u8]) {
         self.hasher.update(piece);
+        let (piece, rest) = piece.split_at(self.state_bytes_left.min(piece.len() as u64) as usize);
+        self.state_bytes_left -= piece.len() as u64;
+        self.shared.read(rest);
         if let Ok(state) = &mut self.state
             && let Err(bad) = state.read(piece)
         {
@@ -195,7 +219,7 @@ impl Loading {
         let room = HEAD_BYTES_MAX - self.head.len();
         let (beginning, rest) = piece.split_at(piece.len().min(room));
         self.head.extend_from_slice(beginning);
-        let Some((field, content)) = place_of_state(&self.head) else {
+        let Some((field, content, state_bytes_left)) = place_of_state(&self.head) else {
             return;
         };
         let mut hasher = blake3::Hasher::new();
@@ -204,6 +228,8 @@ impl Loading {
         let mut body = Body {
             hasher,
             state: Ok(state::Loading::default()),
+            state_bytes_left,
+            shared: shared::Loading::default(),
         };
         body.read(&self.head[content..]);
         body.read(rest);
@@ -225,6 +251,22 @@ impl Loading {
         self.body.as_ref()?.state.as_ref().ok()?.entries_revision()
     }
 
+    /// Whether the header announces shared entries.
+    #[doc(hidden)]
+    pub fn has_shared(&self) -> bool {
+        self.head
+            .get(8..12)
+            .is_some_and(|version| *version > STATE_ONLY.to_be_bytes()[..])
+    }
+
+    /// Whether the whole state is read.
+    #[doc(hidden)]
+    pub fn has_state(&self) -> bool {
+        self.body
+            .as_ref()
+            .is_some_and(|it| it.state_bytes_left == 0)
+    }
+
     /// The length of the whole file, as its header states it.
     pub fn announced_bytes(&self) -> Option<u64> {
         let length = self.head.get(16..)?.first_chunk()?;
@@ -236,6 +278,12 @@ impl Loading {
     /// # Errors
     /// [`BadBackup`], if the file is not a valid backup.
     pub fn finish(self) -> Result<Backup, BadBackup> {
+        Ok(self.finish_with_shared()?.0)
+    }
+
+    /// The same, with the shared entries of the file.
+    #[doc(hidden)]
+    pub fn finish_with_shared(self) -> Result<(Backup, Vec<Entry>), BadBackup> {
         let Self { head, length, body } = self;
         if !head.starts_with(MAGIC) {
             return Err(BadBackup::Foreign);
@@ -274,19 +322,25 @@ impl Loading {
         if state.decision() != Some(crate::bootstrap::Decision::Created) {
             return Err(unknown("the state of a cluster that was never formed"));
         }
-        Ok(Backup {
+        let backup = Backup {
             name: name.map_err(|_| unknown("no name of a cluster"))?,
             cluster,
             made_ms: fields.made_ms,
             state,
-        })
+        };
+        Ok((
+            backup,
+            body.shared
+                .finish()
+                .ok_or(unknown("a shared entry of an unknown form"))?,
+        ))
     }
 }
 
-/// Returns the offset of the state field, and the offset at which the value of this field begins.
+/// Returns the offset of the state field, and the offset and the length of its value.
 /// Returns `None` if `head` ends before the state. Also returns `None` if the file is not a backup.
 /// This prevents the caller from loading such a file into memory.
-fn place_of_state(head: &[u8]) -> Option<(usize, usize)> {
+fn place_of_state(head: &[u8]) -> Option<(usize, usize, u64)> {
     if !head.starts_with(MAGIC) {
         return None;
     }
@@ -295,8 +349,8 @@ fn place_of_state(head: &[u8]) -> Option<(usize, usize)> {
         let field = head.len() - rest.len();
         let (number, kind) = decode_key(&mut rest).ok()?;
         if (number, kind) == (STATE, WireType::LengthDelimited) {
-            decode_varint(&mut rest).ok()?;
-            return Some((field, head.len() - rest.len()));
+            let length = decode_varint(&mut rest).ok()?;
+            return Some((field, head.len() - rest.len(), length));
         }
         skip_field(kind, number, &mut rest, DecodeContext::default()).ok()?;
     }
@@ -382,6 +436,31 @@ mod tests {
         assert!(large().pieces().all(|piece| piece.len() < 500_000));
     }
 
+    fn with_shared(value_bytes: usize) -> (Vec<u8>, Vec<Entry>) {
+        let version = dui_core::Version {
+            timestamp: dui_core::Timestamp(7),
+            origin: NodeId(3),
+        };
+        let value =
+            |key| Entry::value_of(key, version, &vec![0x2a; value_bytes], Some(b"a/b"), None);
+        let shared = vec![value("a"), Entry::tombstone("b", version), value("c")];
+        (
+            Vec::from_iter(backup().pieces_with(Some(shared.clone()))).concat(),
+            shared,
+        )
+    }
+
+    #[test]
+    fn shared_entries_are_read_in_pieces_of_any_size() {
+        for (value_bytes, size) in [(0, 1), (9, 7), (1 << 20, 5_000), (1 << 20, usize::MAX)] {
+            let (file, shared) = with_shared(value_bytes);
+            let mut loading = Loading::default();
+            file.chunks(size).for_each(|piece| loading.read(piece));
+            assert!(loading.has_shared());
+            assert_eq!(loading.finish_with_shared(), Ok((backup(), shared)));
+        }
+    }
+
     /// The body of a backup as a single Protobuf message. Earlier versions of dui encoded
     /// the body in this way.
     #[derive(Clone, PartialEq, Message)]
@@ -429,7 +508,7 @@ mod tests {
 
     #[test]
     fn a_flipped_bit_or_a_missing_byte_is_refused() {
-        let good = backup().encode();
+        let (good, _) = with_shared(9);
         for place in 0..good.len() {
             let mut bad = good.clone();
             bad[place] ^= 4;

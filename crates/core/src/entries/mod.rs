@@ -44,9 +44,12 @@ use crate::reconcile::Key;
 use crate::wire::{EntryNews, Room, Rumor, section};
 pub(crate) use clock_gate::ClockGate;
 use gossip::Gossip;
+use held::Cost;
 use state::State;
 pub(crate) use state::{Act, Members, Moment, Source};
 use sync::Sync;
+
+const NO_ROOM: &str = "they do not fit: raise --shared-memory or --tombstone-memory on every node";
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -227,6 +230,38 @@ impl Entries {
             gate.doubt(now.mono);
         }
         store.load(entries);
+    }
+
+    /// Checks that this node would accept all entries of a backup, if it had no others.
+    pub(crate) fn check_saved(&self, now: Now, entries: &[Entry]) -> Result<(), &'static str> {
+        let State { gate, budget, .. } = &self.state;
+        let latest = entries.iter().map(|it| it.version().timestamp).max();
+        if latest.is_some_and(|it| gate.is_ahead(now, it)) {
+            return Err("they are from the future: correct the clock of this host");
+        }
+        let cost = entries
+            .iter()
+            .fold(Cost::default(), |sum, it| sum + Cost::of(it));
+        if budget.is_overfull(cost) {
+            Err(NO_ROOM)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Merges entries of a backup, as if a peer had sent them.
+    pub(crate) fn merge_saved(
+        &mut self,
+        now: Now,
+        entries: Vec<Entry>,
+    ) -> Result<(), &'static str> {
+        for entry in entries {
+            if self.state.is_overfull() {
+                return Err(NO_ROOM);
+            }
+            self.state.handle_entry(now, entry, None);
+        }
+        Ok(())
     }
 
     /// Sets or deletes the value of a key.

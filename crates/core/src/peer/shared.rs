@@ -86,6 +86,21 @@ impl Peer {
         self.settle(now);
     }
 
+    /// Checks the entries of a backup, and changes nothing. An error is a reason with its remedy.
+    #[doc(hidden)]
+    pub fn check_saved(&self, now: Now, entries: &[Entry]) -> Result<(), &'static str> {
+        self.entries.check_saved(now, entries)
+    }
+
+    /// Merges checked entries of a backup. They keep their versions, so later writes win.
+    #[doc(hidden)]
+    pub fn merge_saved(&mut self, now: Now, entries: Vec<Entry>) -> Result<(), &'static str> {
+        let merged = self.entries.merge_saved(now, entries);
+        self.drain_entries(now);
+        self.settle(now);
+        merged
+    }
+
     /// Sets or deletes the value of a key. The node reports the result later as
     /// [`Output::Written`](crate::Output::Written), or as
     /// [`Output::Unacknowledged`](crate::Output::Unacknowledged) after a timeout. Readers see the
