@@ -1,9 +1,9 @@
-"""Sweeps the constants of the protocol in the simulator: the tables and plots of docs/tuning.md.
+"""Sweeps the constants of the protocol in the simulator: the tables and plots of docs/internals/tuning.md.
 
     python3 -m bench.tuning          all sweeps, some minutes
     python3 -m bench.tuning NAME...  only these
 
-Prints a table of each, and writes docs/tuning/NAME.svg. `DUI_BIN` names
+Prints a table of each, and writes docs/internals/tuning/NAME.svg. `DUI_BIN` names
 another binary than the release build.
 """
 
@@ -15,7 +15,7 @@ from bench import sim
 from tests.harness import lab
 
 HERE = pathlib.Path(__file__).resolve().parent
-OUT = HERE.parent / "docs" / "tuning"
+OUT = HERE.parent / "docs" / "internals" / "tuning"
 NODES = 200
 QUIET = dict(nodes=NODES, acquainted=True, events=0, kill=0, leave=0, join=0, idle="0s")
 SILENT = dict(QUIET, loss=5, no_evidence=True)

@@ -63,5 +63,5 @@
 // # Other languages
 //
 // The Rust client and the Python client have the same names and behaviour.
-// docs/clients.md compares them, and has the same requests for curl.
+// docs/api.md compares them, and has the same requests for curl.
 package dui

@@ -108,7 +108,7 @@ type Diagnosis struct {
 	Checks   []Check   `json:"checks"`
 }
 
-// Finding is a problem and its remedy; see docs/doctor.md.
+// Finding is a problem and its remedy; see docs/health.md.
 type Finding struct {
 	Code    string `json:"code"`
 	Subject string `json:"subject"`

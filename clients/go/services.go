@@ -26,7 +26,7 @@ const (
 )
 
 // Registration describes an instance: one process that serves a port under the name of
-// its service. Only Name is needed. docs/services.md has the limits.
+// its service. Only Name is needed. docs/api.md has the limits.
 type Registration struct {
 	// Name is the name of the service: up to 63 letters, digits, - and _.
 	Name string `json:"name"`

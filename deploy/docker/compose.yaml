@@ -11,7 +11,7 @@
 #
 # Each manager has a service of its own, because it has its own volume and vote.
 # Do not scale managers down: if fewer than a majority remain, they cannot elect
-# a leader. docs/operating/compose.md explains more.
+# a leader. docs/containers.md explains more.
 
 x-node: &node
   image: ${DUI_IMAGE:-dui}
@@ -47,7 +47,7 @@ x-manager: &manager
   # The number of managers that create the cluster. They create it when all of them run.
   DUI_EXPECT: "3"
   DUI_DATA_DIR: /data
-  # This quota needs 8 GiB of disk for each manager, and the memory limit above: see docs/sizing.md.
+  # This quota needs 8 GiB of disk for each manager, and the memory limit above: see docs/production.md.
   DUI_QUOTA_BYTES: 2GiB
 
 services:

@@ -104,7 +104,7 @@ spec:
               value: "3"
             - name: DUI_DATA_DIR
               value: /data
-            # The quota, the memory limit and the volume must agree: see docs/sizing.md.
+            # The quota, the memory limit and the volume must agree: see docs/production.md.
             - name: DUI_QUOTA_BYTES
               value: 256MiB
           ports:

@@ -5,7 +5,7 @@
 #   docker-compose --file deploy/programs/compose.yaml up --detach --build --scale worker=2 --scale web=2
 #   docker-compose --file deploy/docker/compose.yaml exec m1 /dui elections
 #
-# Put your own commands after the two dashes. docs/operating/leader.md explains
+# Put your own commands after the two dashes. docs/locks.md explains
 # the commands of dui.
 
 x-program: &program

@@ -1,12 +1,12 @@
 # Programs of which only one may run at a time. They use the cluster of deploy/kubernetes.
 # Their token has the role `write`. It is in the secret `programs`: see "Add a
-# client" in docs/operating/kubernetes.md.
+# client" in docs/kubernetes.md.
 #
 #   docker build --tag dui-programs deploy/programs
 #   kubectl apply --filename deploy/programs/kubernetes.yaml
 #   kubectl exec dui-manager-0 -- /dui elections
 #
-# Put your own commands after the two dashes. docs/operating/leader.md explains
+# Put your own commands after the two dashes. docs/locks.md explains
 # the commands of dui.
 
 # A job that runs at fixed times. If another pod already runs it, this pod skips

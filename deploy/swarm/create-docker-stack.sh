@@ -10,7 +10,7 @@
 # waits until Swarm has replaced all outdated tasks, and until there is a leader.
 #
 # A cluster that has no managers' key gets one, but does not demand its proof
-# until you pass --demand-proof. docs/operating/swarm.md has the steps.
+# until you pass --demand-proof. docs/upgrade.md has the steps.
 #
 # Every host needs the image. Without a registry, first copy the image to each host:
 #
@@ -131,7 +131,7 @@ dui() {
     docker run --rm --interactive --log-driver none --network none "$DUI_IMAGE" "$@"
 }
 fail_missing() {
-    fail "there is no secret '$1': create it as docs/operating/swarm.md describes, or unset $2"
+    fail "there is no secret '$1': create it as docs/security.md describes, or unset $2"
 }
 # Nodes with a new key could not reach the running nodes.
 ((!is_update)) || has "$DUI_KEY_SECRET" || fail_missing "$DUI_KEY_SECRET" DUI_KEY_SECRET

@@ -49,7 +49,7 @@ services:
       # The number of managers that create the cluster. They create it when all of them run.
       DUI_EXPECT: "${DUI_MANAGERS:-3}"
       DUI_DATA_DIR: /data
-      # This quota needs 8 GiB of disk, and the memory limit below: see docs/sizing.md.
+      # This quota needs 8 GiB of disk, and the memory limit below: see docs/production.md.
       DUI_QUOTA_BYTES: 2GiB
     volumes: ["data:/data"]
     deploy:

@@ -58,7 +58,7 @@ def mib(size):
 
 
 class Sizes(unittest.TestCase):
-    """The rules of docs/sizing.md."""
+    """The rules of docs/production.md."""
 
     def sizes(self, **values):
         """The quota, the memory limit and the volume of the chart's managers."""
@@ -258,7 +258,7 @@ class Files(unittest.TestCase):
             self.assertTrue(script.stat().st_mode & 0o100, script)
 
     def test_the_objects_in_the_documents_are_valid(self):
-        for path in (REPO / "docs/operating").iterdir():
+        for path in (REPO / "docs").glob("*.md"):
             for block in path.read_text().split("```yaml\n")[1:]:
                 self.assertTrue(list(yaml.load_all(block.split("```")[0], Loader)), path)
 

@@ -1,4 +1,4 @@
-"""The commands of docs/operating/kubernetes.md work in a real Kubernetes cluster.
+"""The commands of docs/kubernetes.md work in a real Kubernetes cluster.
 
 The show takes the commands from the page, and does between them what the text says.
 After each section, it checks the result. `tests/deploy/kube.py` has the cluster.
@@ -10,20 +10,22 @@ import os
 import time
 
 from tests.deploy import holdings, kube, release
-from tests.docs.commands import blocks
+from tests.docs.commands import PAGES, blocks
 from tests.harness import lab, verdict
 from tests.harness.containers import need_image
 
-PAGE = lab.REPO / "docs/operating/kubernetes.md"
+PAGE = lab.REPO / "docs/kubernetes.md"
 ASK = "kubectl exec dui-manager-0 -- /dui"
 
 
 class Reader:
-    """Follows the page."""
+    """Follows the page, and the blocks of other pages that name this test."""
 
     def __init__(self, show, cluster):
         self.show, self.cluster = show, cluster
         self.unread = [block for block in blocks(PAGE) if block.language == "sh"]
+        self.unread += [block for page in PAGES if page != PAGE for block in blocks(page)
+                        if "tests/deploy/kubernetes.py" in block.reason]
 
     def commands(self, text):
         """The commands of the next unread block that has this text."""

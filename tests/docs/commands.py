@@ -55,7 +55,9 @@ from tests.services import programs
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
 SUMMARY = REPO / "docs/SUMMARY.md"
-PAGES = [REPO / "README.md", *sorted(path for path in (REPO / "docs").rglob("*.md") if path != SUMMARY)]
+# Pages that only say where their text is, because a release names their path.
+POINTERS = {path for path in (REPO / "docs").rglob("*.md") if path.read_bytes().startswith(b"# Moved\n")}
+PAGES = [REPO / "README.md", *sorted(set((REPO / "docs").rglob("*.md")) - POINTERS - {SUMMARY})]
 FENCE = re.compile(r"\s*```([^\s`]*) ?(.*)")
 # Commands that run until they are stopped.
 LASTS = re.compile(r"dui (run|init|join|up|watch|migrate|lease keep-alive|service run)\b(?!.*--print-config)"

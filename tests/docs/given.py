@@ -4,12 +4,51 @@ A block with the word `given=NAME` first runs these commands, each on its host.
 """
 
 KEY = [
-    ("ann", "dui keys generate --out cluster.key"),
+    ("ann", "[[ -e cluster.key ]] || dui keys generate --out cluster.key"),
     ("ann", "scp cluster.key bo:"),
     ("ann", "scp cluster.key cy:"),
 ]
 
+KEYS = [
+    *KEY,
+    ("ann", "[[ -e managers.key ]] || dui keys generate --managers --out managers.key"),
+    ("ann", "scp managers.key bo: && scp managers.key cy:"),
+]
+
 NODE = "dui run --bind auto --key-file cluster.key"
+
+ONE_MANAGER = [("ann", "dui init")]
+
+# The cluster of docs/production.md, with a backup.
+PROTECTED = [
+    *ONE_MANAGER,
+    ("bo", "dui join dui1.MANAGER…"),
+    ("cy", "dui join dui1.MANAGER…"),
+    ("di", "dui join dui1.WORKER…"),
+    ("ann", "(($(dui managers | grep -cw voter) == 2))"),
+    ("ann", "dui backup dui.backup"),
+]
+
+PROTECTED_WITH_CLIENT = [
+    *PROTECTED,
+    ("ann", "dui token create --role admin --name ops"),
+    ("laptop", "dui context add dui dui1.CLIENT…"),
+    ("laptop", "dui put config/limit 80 --consistent"),
+]
+
+# The key files and the backup of a lost cluster.
+BACKUP = [
+    *KEYS,
+    ("ann", f"{NODE} --managers-key-file managers.key --data-dir lost-data --expect 1"),
+    ("ann", "dui backup dui.backup"),
+    ("ann", "^C"),
+]
+
+ENTRIES = [
+    ("ann", "dui run"),
+    ("ann", "dui put config/limit 80 --consistent"),
+    ("ann", "dui put jobs/7 ann --consistent"),
+]
 
 # Three clusters: one on the loopback of ann, "lab" with tokens on bo, and "prod" with TLS on cy.
 CLUSTERS = [
@@ -48,8 +87,7 @@ CONSUL = [
 
 # A cluster of three voters, of which only ann is left.
 LOST_MANAGERS = [
-    *KEY,
-    ("ann", "dui keys generate --managers --out managers.key && scp managers.key bo: && scp managers.key cy:"),
+    *KEYS,
     *((host, f"{NODE} --managers-key-file managers.key --name {host} --data-dir old-data --expect 3")
       for host in ("ann", "bo", "cy")),
     ("ann", "(($(dui managers | grep -cw voter) == 2))"),
@@ -76,5 +114,6 @@ AUTHORITY = [
     ("ann", f"{NODE} --token-file all.tokens --tls-cert node.pem --tls-key node.key --client-ca ca.pem"),
 ]
 
-GIVEN = {"key": KEY, "clusters": CLUSTERS, "etcd": ETCD, "etcd-alone": ETCD_ALONE, "lost-managers": LOST_MANAGERS,
-         "authority": AUTHORITY, "consul": CONSUL}
+GIVEN = {"keys": KEYS, "clusters": CLUSTERS, "etcd": ETCD, "etcd-alone": ETCD_ALONE, "lost-managers": LOST_MANAGERS,
+         "authority": AUTHORITY, "consul": CONSUL, "one-manager": ONE_MANAGER, "protected": PROTECTED,
+         "protected-with-client": PROTECTED_WITH_CLIENT, "backup": BACKUP, "entries": ENTRIES}

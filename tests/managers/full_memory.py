@@ -1,4 +1,4 @@
-"""Full memory: managers with a nearly full store survive in the memory that docs/sizing.md asks for.
+"""Full memory: managers with a nearly full store survive in the memory that docs/production.md asks for.
 
 Each of three managers runs in a memory cgroup without swap. The hardest phase is the last one: a
 follower that holds a whole old state gets a whole new one, while the leader takes more writes.
@@ -23,7 +23,7 @@ DATA_MIB = 1_024
 VALUE_BYTES = 4_096
 # What the quota counts beside a value: the key of `etcd-load`, and a fixed overhead.
 ENTRY_BYTES = 39 + 64
-# The formula of docs/sizing.md.
+# The formula of docs/production.md.
 QUOTAS, BASE_MIB = 2, 816
 MANAGERS = range(3)
 WAIT_S = 600

@@ -1,7 +1,7 @@
 """Three managers become five and then three again. They are replaced, get other
 addresses, and lose their majority.
 
-Every step uses the commands in docs/managers.md and docs/recovery.md. Afterwards every
+Every step uses the commands in docs/production.md and docs/recovery.md. Afterwards every
 node must report the same leader, the right voters, the same cluster, and a fencing
 token that is not lower than before.
 """

@@ -1,7 +1,7 @@
 """News: what nodes believe about their leader and about themselves, after one forged packet.
 
 On loopback without a key, packets are not encrypted. So the attacker only needs a UDP
-socket. `docs/protocol.md` has the format: version 1, four zero bytes, and a message of
+socket. `docs/internals/protocol.md` has the format: version 1, four zero bytes, and a message of
 Protocol Buffers.
 """
 

@@ -17,7 +17,7 @@ from tests.harness.scales import memory_mib
 PATIENCE_S = 120
 READERS = 100
 BUDGET_MIB = 16
-# docs/network.md: 1.75 times the budget, beside what connections need.
+# docs/limits.md: 1.75 times the budget, beside what connections need.
 GROWTH_MIB_MAX = 1.75 * BUDGET_MIB + READERS / 8
 # All readers together would need more than the limit for an answer of this size.
 LARGE_BYTES = 512 << 10

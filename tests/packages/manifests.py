@@ -81,7 +81,8 @@ class Repository(unittest.TestCase):
         found = [("chart", chart["version"]), ("image of the chart", chart["appVersion"])]
         found += [("wheel", toml("clients/python/pyproject.toml")["project"]["version"])]
         found += [(name, one["version"]) for name, one in WORKSPACE["dependencies"].items() if "path" in one]
-        for path in tracked("deploy", "docs/operating", "docs/install.md"):
+        pages = ("install", "production", "containers", "kubernetes", "upgrade")
+        for path in tracked("deploy", *(f"docs/{page}.md" for page in pages)):
             names = re.findall(r"\bdui(?:_client)?[-_:](\d+\.\d+\.\d+)", (REPO / path).read_text())
             found += [(path, version) for version in names]
         self.assertEqual([(where, version) for where, version in found if version != VERSION], [])

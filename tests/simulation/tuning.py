@@ -1,4 +1,4 @@
-"""The commands of docs/tuning.md work: `bench.tuning` draws one plot of that page, or all of them.
+"""The commands of docs/internals/tuning.md work: `bench.tuning` draws one plot of that page, or all of them.
 
 The script runs in a copy, so the plots in this repository do not change.
 """
@@ -12,12 +12,12 @@ from tests.harness import lab, verdict
 
 
 def plots(repository):
-    return sorted(path.stem for path in (repository / "docs/tuning").glob("*.svg"))
+    return sorted(path.stem for path in (repository / "docs/internals/tuning").glob("*.svg"))
 
 
 def main(show):
     script = show.dir / "bench/tuning.py"
-    (show.dir / "docs").mkdir()
+    (show.dir / "docs/internals").mkdir(parents=True)
     script.parent.mkdir()
     shutil.copy(lab.REPO / "bench/tuning.py", script)
     environment = dict(os.environ, PYTHONPATH=str(lab.REPO), DUI_BIN=str(pathlib.Path(show.binary).resolve()))
@@ -28,4 +28,4 @@ def main(show):
 
 
 if __name__ == "__main__":
-    verdict.run("tuning", main, limits=["`bench.tuning` draws one plot of docs/tuning.md, or all of them"])
+    verdict.run("tuning", main, limits=["`bench.tuning` draws one plot of docs/internals/tuning.md, or all of them"])

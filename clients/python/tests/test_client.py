@@ -412,7 +412,7 @@ def test_every_call_in_the_documentation_fits_its_method():
     operations = {"Operation": dui.Operation, "TxnOperation": dui.TxnOperation, "Compare": dui.Compare}
     operations |= {"Registration": dui.Registration, "ServiceCheck": dui.ServiceCheck}
     names = Names(client=Signatures(), dui=SimpleNamespace(Client=signature.bind, **operations))
-    rows = [line.split(" | ") for line in (REPO / "docs" / "clients.md").read_text(encoding="utf-8").splitlines()]
+    rows = [line.split(" | ") for line in (REPO / "docs" / "api.md").read_text(encoding="utf-8").splitlines()]
     calls = [call for row in rows if len(row) == 5 for call in re.findall("`(.+?)`", row[3]) if "(" in call]
     assert len(calls) > 35
     for call in calls:

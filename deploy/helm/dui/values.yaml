@@ -29,14 +29,14 @@ secrets:
 
 # Managers vote, and elect a leader.
 managers:
-  # 3 or 5. Before you lower this number, read "Scale" in docs/operating/kubernetes.md.
+  # 3 or 5. Before you lower this number, read "Scale" in docs/kubernetes.md.
   replicas: 3
   persistence:
     # Without volumes, the cluster is lost if most managers stop at the same time.
     # Also, all managers must then vote: more than 5 need settings.DUI_VOTERS_MAX.
     enabled: true
     # With 1Gi, the chart sets a quota of 256MiB and a memory limit of 1536Mi. With another
-    # size, set settings.DUI_QUOTA_BYTES and resources.limits: see docs/sizing.md.
+    # size, set settings.DUI_QUOTA_BYTES and resources.limits: see docs/kubernetes.md.
     # Kubernetes refuses an upgrade that changes the size.
     size: 1Gi
     # If this is empty, Kubernetes uses its default storage class.

@@ -16,7 +16,7 @@ out, the client repeats it only if it is idempotent. All requests are, except `p
 `abandon_bootstrap` and the `recover_…` methods. Writes of consistent entries have an id, so the
 managers do each of them only once.
 
-The Rust client and the Go client have the same names and behaviour. docs/clients.md compares
+The Rust client and the Go client have the same names and behaviour. docs/api.md compares
 them, and has the same requests for curl.
 """
 

@@ -1,6 +1,6 @@
 """Registration: how a program describes an instance and its checks to its node.
 
-An instance is one process that serves a port under the name of its service. docs/services.md has
+An instance is one process that serves a port under the name of its service. docs/api.md has
 the limits of each field.
 """
 
@@ -28,7 +28,7 @@ class ServiceCheck:
     Times are in seconds. `interval` is the time between two runs (default 10, at least 0.5), and
     `timeout` the longest time for one run (default 5, at most 60). `status` is the status before
     the first result (default `critical`). `deregister_after` removes the instance after the check
-    was critical for so long. docs/services.md describes `grpc`, TLS, redirects and the counts.
+    was critical for so long. docs/api.md describes `grpc`, TLS, redirects and the counts.
     """
 
     http: str | None = None

@@ -282,7 +282,7 @@ class Discovery:
 
 @dataclass(frozen=True)
 class Finding:
-    """A problem and its remedy; see docs/doctor.md."""
+    """A problem and its remedy; see docs/health.md."""
 
     code: str
     subject: str

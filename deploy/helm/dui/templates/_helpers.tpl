@@ -187,7 +187,7 @@ spec:
         {{- end }}
         {{- end }}
         {{- if $isDefault }}
-        # The quota, the memory limit and the volume must agree: see docs/sizing.md.
+        # The quota, the memory limit and the volume must agree: see docs/production.md.
         - name: DUI_QUOTA_BYTES
           value: 256MiB
         {{- end }}
