@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import json
 from collections import deque
-from collections.abc import Awaitable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Literal, Optional, TypeVar, Union
 
 import httpx
 
 from . import tls
+from .asking import MARGIN_S, OPERATE_S_MAX, Asking, unless_unknown
 from .errors import BadToken, Problem
 from .exchange import Body, Call, Exchange
 from .held_instance import HeldInstance, held
@@ -43,18 +44,12 @@ LEAVE_S_MAX = 120.0
 # Longest wait for an examination. It takes three seconds. It takes longer if the node has to
 # look up names or examine other clusters, too.
 DOCTOR_S_MAX = 60.0
-# Longest wait for a request that the leader carries out. The node itself limits this time,
-# and answers with the result.
-OPERATE_S_MAX = 20.0
-# The node itself limits the time for a write, for a query, and for its wait for a leader. The
-# client waits for this much longer, because of the network.
-MARGIN_S = 4.0
 OCTETS = {"content-type": "application/octet-stream"}
 NO_HEADERS: Mapping[str, str] = {}
 CONSISTENT = "/v1/consistent"
 
 
-class Api:
+class Api(Asking):
     """The requests of both clients.
 
     A member can be given by its id, its name, or the first digits of its id. At least 4 digits
@@ -695,19 +690,6 @@ class Api:
         """
         await self._get(dict, {"live": "/healthz", "started": "/startupz", "ready": "/readyz"}[probe])
 
-    async def _get(self, kind: type[T], path: str, **parameters: object) -> T:
-        return await self._ask(kind, Call("GET", with_query(path, **parameters), self._timeout, True))
-
-    async def _post(self, kind: type[T], path: str, timeout: float, **parameters: object) -> T:
-        return await self._ask(kind, Call("POST", with_query(path, **parameters), timeout, False))
-
-    async def _operate(self, kind: type[T], path: str, **parameters: object) -> T:
-        """Sends an operator's request about managers.
-
-        The request is idempotent, so the client may repeat it.
-        """
-        return await self._ask(kind, Call("POST", with_query(path, **parameters), OPERATE_S_MAX, True))
-
     async def _lock(self, name: str, ttl: float, wait: Optional[float], who: str, slots: int) -> Lock:
         path = with_query(f"/v1/locks/{escape(name)}/acquire", slots=None if slots == 1 else slots)
         return Lock(self, *await take(self, path, who.encode(), ttl, wait))
@@ -727,15 +709,6 @@ class Api:
             await instance.aclose()
         await self._http.end()
 
-    async def _read_agreed(self, kind: type[T], path: str) -> T:
-        """Sends a read that needs the leader."""
-        return await self._ask(kind, Call("GET", path, self._agreed_s_max, True))
-
-    @property
-    def _agreed_s_max(self) -> float:
-        """The longest wait for an answer that needs the leader."""
-        return self._timeout + MARGIN_S
-
     async def _write_once(
         self, kind: type[T], method: str, path: str, body: bytes = b"", headers: Mapping[str, str] = NO_HEADERS
     ) -> T:
@@ -746,12 +719,6 @@ class Api:
             return await self._ask(kind, Call(method, path, self._agreed_s_max, True, body, headers))
         finally:
             self._request_ids.give_back(request_id)
-
-    async def _ask(self, kind: type[T], call: Call) -> T:
-        async def read(body: Body) -> T:
-            return await body.json(kind)
-
-        return await self._exchange.ask(call, read)
 
     async def _page(self, prefix: str, limit: Optional[int], cursor: Optional[str]) -> Page:
         return await self._get(Page, "/v1/shared", prefix=prefix or None, limit=limit, cursor=cursor)
@@ -838,16 +805,6 @@ class Entries(Stream[Entry]):
             self._cursor = page.cursor
             self._whole = page.cursor is None
         return self._page.popleft()
-
-
-async def unless_unknown(answer: Awaitable[T]) -> Optional[T]:
-    """Returns the answer, or None if the error is an unknown key."""
-    try:
-        return await answer
-    except Problem as problem:
-        if problem.code == "unknown_key":
-            return None
-        raise
 
 
 def conditions(if_revision: Optional[int], if_absent: bool) -> dict[str, str]:
