@@ -69,7 +69,6 @@ STARTED = {"run": "… ready …", "migrate": "follows …", "lease keep-alive":
 PLACEHOLDERS = ("dui1.WORKER…", "dui1.MANAGER…", "dui1.CLIENT…")
 # These watches print nothing until something changes. So the test makes a change.
 CHANGES = {"--event deploy --exec": "dui event deploy",
-           "--exec 'sh render.sh'": "dui put app/limit 70 --consistent",
            "/v1/watch?consistent=config/": "dui put config/limit 70 --consistent"}
 KEYS = {"^C": signal.SIGINT, "^\\": signal.SIGQUIT}
 HOSTS = {"ann": 7, "bo": 8, "cy": 9}

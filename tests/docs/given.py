@@ -34,6 +34,7 @@ PROTECTED_WITH_CLIENT = [
     ("ann", "dui token create --role admin --name ops"),
     ("laptop", "dui context add dui dui1.CLIENT…"),
     ("laptop", "dui put config/limit 80 --consistent"),
+    ("laptop", "dui put config/color blue --ack all"),
 ]
 
 # The key files and the backup of a lost cluster.
