@@ -8,13 +8,13 @@ import re
 from collections.abc import Iterable, Sequence
 
 from bench import bars
+from tests.compat.releases import RELEASES
 from tests.harness import lab, runner
 from tests.harness.result import HOLDS, Figure, Result, Samples
 
 RESULTS, PAGE, README = "bench/results", "docs/benchmarks.md", "README.md"
-TABLES = ("members", "leader", "strain", "shared", "services", "dashboard", "memory", "start", "containers", "suites")
-# These tables show their aims themselves. All other aims are in the table "aims".
-OWN_AIMS = ("services",)
+TABLES = ("members", "leader", "aims", "strain", "shared", "services", "dashboard", "memory", "start", "containers",
+          "suites")
 # These tables have a chart with this title. A figure named "ROW: COLUMN" is one of their cells.
 GRIDS = {"put": "Puts", "get": "Linearizable gets", "held": "Memory of a member after the load"}
 # The figures that the README repeats, with their programs.
@@ -29,6 +29,8 @@ HEADLINES = {
     "an idle manager of 3: anonymous memory": ("footprint", "anonymous memory of an idle manager"),
 }
 COMMIT = re.compile(r"\([0-9a-f]{7,40}\+?\)")
+RELEASE = re.compile("|".join(f"{release.commit}[0-9a-f]*" for release in RELEASES))
+VERSION = re.compile(r"\d+(\.\d+)+")
 NOT_RUN = "**not run**"
 
 
@@ -73,24 +75,25 @@ def table(heading: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
     return "\n".join("| " + " | ".join(line) + " |" for line in lines) if rows else "**Not run.**"
 
 
+def place(figure: Figure) -> str:
+    """The one table that shows a figure, or nothing. A figure with an aim is always shown."""
+    return figure.table or ("aims" if aim(figure) else "")
+
+
 def figures(name: str, results: Iterable[Result]) -> str:
-    has_aims = name in OWN_AIMS
-    rows = [[figure.what, *cells(figure, with_range=True), *([aim(figure)] if has_aims else []),
-             f"[{result.name}](#run-of-{result.name})"]
-            for result in results for figure in result.figures if figure.table == name]
-    return table(["what", "dui", "peer", "dui ÷ peer", *(["aim"] if has_aims else []), "run"], rows)
+    shown = [(result.name, figure) for result in results for figure in result.figures if place(figure) == name]
+    has_several_runs = len({run for run, _ in shown}) > 1
+    heading = ["what", "dui", "peer", "dui ÷ peer", "aim", "run"]
+    rows = [[figure.what, *cells(figure, with_range=True), aim(figure), run if has_several_runs else ""]
+            for run, figure in shown]
+    used = [column for column in range(len(heading)) if any(row[column] for row in rows)]
+    return table([heading[column] for column in used], [[row[column] for column in used] for row in rows])
 
 
 def aim(figure: Figure) -> str:
     if not figure.aim or figure.meets_aim is None:
         return ""
     return f"{number(figure.aim)}, {'met' if figure.meets_aim else '**missed**'}"
-
-
-def aims(every: list[Figure]) -> str:
-    rows = [[figure.what, *cells(figure, with_range=True), aim(figure)]
-            for figure in every if aim(figure) and figure.table not in OWN_AIMS]
-    return table(["what", "dui", "peer", "dui ÷ peer", "aim"], rows)
 
 
 def failures(every: list[Figure]) -> str:
@@ -123,7 +126,8 @@ def compared(panels: bars.Panels) -> bars.Panels:
 def grid(name: str, panels: bars.Panels) -> str:
     def cell(figure: Figure) -> str:
         medians = " ÷ ".join(number(samples.median) for samples in (figure.ours, figure.theirs) if samples)
-        return f"{medians} = {ratio(figure).removesuffix(', better')}" if figure.theirs else medians
+        text = f"{medians} = {ratio(figure).removesuffix(', better')}" if figure.theirs else medians
+        return f"{text}; aim {aim(figure)}" if aim(figure) else text
 
     heading = [f"{column} ({next(iter(cases.values())).unit})" for column, cases in panels.items()]
     rows = [[row, *(cell(cases[row]) for cases in panels.values())] for row in next(iter(panels.values()), {})]
@@ -146,25 +150,47 @@ def code(text: str) -> str:
     return "`" + text.replace("`", "'") + "`"
 
 
-def run(result: Result) -> str:
-    lines = [
-        f"**{result.verdict.capitalize()}**: {result.checks - len(result.failures)} of {result.checks} checks pass.",
-        f"{code(result.command)} on {result.date}, in a checkout of {code(result.checkout)}.",
-        f"Machine: {result.hardware}.",
-    ]
-    if versions := [*result.versions, *result.peers.values()]:
-        names = [""] * len(result.versions) + [f"{name}: " for name in result.peers]
-        lines.append(", ".join(name + code(version) for name, version in zip(names, versions, strict=True)) + ".")
-    lines.append(f"Conditions and goals: {'; '.join(it.removesuffix('.') for it in result.conditions)}.")
-    lines += [f"Failed: {code(failure)}" for failure in result.failures]
-    lines += [f"**Missed aim**: {code(miss)}" for miss in result.misses]
-    return f"### Run of {result.name}\n\n" + "\n".join(f"- {line}" for line in lines)
+def link(result: Result) -> str:
+    return f"[{result.name}](../{RESULTS}/{result.name}.json)"
 
 
-def runs(programs: list[str], results: dict[str, Result]) -> str:
-    missing = [code(name) for name in programs if name not in results]
-    parts = [f"**Not run** ({len(missing)} of {len(programs)}): {', '.join(missing)}."] if missing else []
-    return "\n\n".join(parts + [run(results[name]) for name in programs if name in results])
+def sources(name: str, results: Iterable[Result]) -> str:
+    """What follows a table: its result files, with one line for each machine and binary."""
+    setups: dict[str, list[str]] = {}
+    for result in results:
+        if name in map(place, result.figures):
+            notes = [f"{peer.split()[0]} {version[0] if (version := VERSION.search(said)) else said}"
+                     for peer, said in result.peers.items()]
+            if result.verdict != HOLDS:
+                notes.append(f"[**{result.verdict}**](#failures)")
+            setup = "; ".join([*result.versions, result.hardware])
+            setups.setdefault(setup, []).append(link(result) + (f" ({', '.join(notes)})" if notes else ""))
+    return "".join(f"\n\nFrom {', '.join(runs)}: {setup}." for setup, runs in setups.items())
+
+
+def quoted(finding: str) -> str:
+    """Only the page about upgrades names the commits of releases."""
+    text, releases = RELEASE.subn("an earlier release", finding)
+    return code(text) + (" (see [Upgrade](upgrade.md))" if releases else "")
+
+
+def shortfalls(result: Result) -> list[str]:
+    """The failed checks of a run, and those of its missed aims that no table shows."""
+    shown = tuple(f"{figure.what}: {figure.ratio:g} times" for figure in result.figures if figure.meets_aim is False)
+    lines = [f"  - Failed: {quoted(failure)}" for failure in result.failures]
+    lines += [f"  - **Missed aim**: {quoted(miss)}" for miss in result.misses if not miss.startswith(shown)]
+    if not lines and result.verdict == HOLDS:
+        return []
+    passed = result.checks - len(result.failures)
+    return [f"- {link(result)} **{result.verdict}**: {passed} of {result.checks} checks pass.", *lines]
+
+
+def verdicts(kind: str, programs: list[str], results: dict[str, Result]) -> str:
+    runs = [results[name] for name in programs if name in results]
+    summary = f"{sum(run.verdict == HOLDS for run in runs)} of {len(programs)} {kind} held in their last run."
+    if missing := [code(name) for name in programs if name not in results]:
+        summary += f" **Not run** ({len(missing)} of {len(programs)}): {', '.join(missing)}."
+    return "\n".join([summary, "", *(line for run in runs for line in shortfalls(run))]).rstrip()
 
 
 def filled(path: pathlib.Path, blocks: dict[str, str]) -> str:
@@ -216,8 +242,10 @@ class Report:
         every = [figure for result in results.values() for figure in result.figures]
         grids = {name: columns(name, every) for name in GRIDS}
         page |= {name: grid(name, panels) for name, panels in grids.items()}
-        page |= {"aims": aims(every), "failures": failures(every)}
-        page |= {"benchmarks": runs(self.benchmarks, results), "long tests": runs(self.tests, results)}
+        page["failures"] = failures(every)
+        page = {name: block + sources(name, results.values()) for name, block in page.items()}
+        for kind, programs in ("benchmarks", self.benchmarks), ("long tests", self.tests):
+            page[kind] = verdicts(kind, programs, results)
         blocks = {self.root / PAGE: page, self.root / README: {"figures": headlines(results)}}
         charts = {self.root / f"docs/benchmarks/{name}.svg": bars.chart(GRIDS[name], "etcd", compared(panels), number)
                   for name, panels in grids.items() if panels}

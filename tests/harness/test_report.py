@@ -9,6 +9,7 @@ from xml.etree import ElementTree
 
 from bench import bars
 from bench.report import PAGE, README, RESULTS, Report
+from tests.compat.releases import RELEASES
 from tests.harness.lab import REPO
 from tests.harness.result import Figure, Result, Samples
 
@@ -41,8 +42,25 @@ class Generator(unittest.TestCase):
         self.assertIn("| 57,600/s (50,000–60,000, n=3) | Redis: 80,000/s | 0.719, **worse** |", page)
         self.assertIn("| 57,600/s | Redis: 80,000/s | 0.719, **worse** |", readme)
         self.assertIn("crashed process | **not run**", readme)
-        for text in "**Not run** (1 of 2): `members`", RESULT.command, "3f2a9c0d5e6b", "7 cores", "v=7.0.15":
-            self.assertIn(text, page)
+        self.assertIn("**Not run** (1 of 2): `members`", page)
+
+    def test_a_table_names_its_result_file_its_versions_and_its_machine(self) -> None:
+        page = self.publish()[0]
+        self.assertIn("[entries-speed](../bench/results/entries-speed.json) (redis-server 7.0.15): "
+                      "dui 0.2.0 (3f2a9c0d5e6b); 7 cores.\n\n<!-- /shared -->", page)
+        self.assertEqual(page.count("entries-speed.json"), 1)
+
+    def test_a_figure_and_its_missed_aim_stand_once(self) -> None:
+        for table in "", "shared", "put":
+            figure = Figure(table, "base: rate", "/s", Samples.of([777]), "etcd", Samples.of([1000]), aim=2)
+            page = self.publish(figures=[RATE, figure], misses=["base: rate: 0.777 times that of etcd; aim 2"])[0]
+            self.assertEqual((page.count("0.777"), page.count("2, **missed**")), (1, 1), table)
+
+    def test_a_failure_names_no_commit_of_a_release(self) -> None:
+        page = self.publish(failures=[f"{release.commit} lost a key" for release in RELEASES])[0]
+        self.assertIn("`an earlier release lost a key` (see [Upgrade](upgrade.md))", page)
+        for release in RELEASES:
+            self.assertNotIn(release.commit, page)
 
     def test_less_of_a_cost_is_better(self):
         self.assertIn("0.719, better", self.publish(figures=[dataclasses.replace(RATE, unit="bytes/s")])[0])
@@ -65,10 +83,12 @@ class Generator(unittest.TestCase):
 
     def test_a_failure_replaces_a_success(self):
         self.publish()
-        self.assertRegex(self.publish(failures=["too slow"])[0], r"(?s)Falls short\*\*: 1 of 2.*too slow")
+        page = self.publish(failures=["too slow"])[0]
+        self.assertRegex(page, r"(?s)0 of 2 benchmarks held.*falls short\*\*: 1 of 2.*too slow")
+        self.assertIn("7.0.15, [**falls short**](#failures)", page)
 
     def test_a_run_that_holds_shows_its_missed_aims(self) -> None:
-        self.assertRegex(self.publish(misses=["too slow"])[0], r"(?s)Holds\*\*: 2 of 2.*Missed aim\*\*: `too slow`")
+        self.assertRegex(self.publish(misses=["too slow"])[0], r"(?s)holds\*\*: 2 of 2.*Missed aim\*\*: `too slow`")
 
     def test_a_trial_and_an_unknown_binary_are_no_evidence(self):
         for changes in {"trials": ["short"]}, {"versions": ["dui 0.2.0"]}, {"versions": []}:
