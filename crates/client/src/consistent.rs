@@ -1,5 +1,6 @@
 //! Consistent entries: the methods that read, write and list them.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use hyper::Method;
@@ -186,6 +187,18 @@ impl Client {
         self.json(call, self.consistent_timeout()).await
     }
 
+    /// All consistent entries whose keys begin with `prefix`, at one revision.
+    pub fn consistent_entries(&self, prefix: &str, options: &ReadOptions) -> ConsistentEntries {
+        ConsistentEntries {
+            client: self.clone(),
+            prefix: prefix.into(),
+            options: *options,
+            page: VecDeque::new(),
+            cursor: None,
+            revision: None,
+        }
+    }
+
     /// A page of the versions of a key, newest first, or `None` if the key does not exist. A page
     /// has at most 100 versions. With `before`, all have a lower revision.
     pub async fn versions(
@@ -246,6 +259,39 @@ impl Client {
     /// The timeout for requests that the leader must handle.
     pub(crate) fn consistent_timeout(&self) -> Duration {
         self.timeout + MARGIN
+    }
+}
+
+/// Consistent entries in the order of their keys. They are fetched one page at a time.
+#[derive(Debug)]
+pub struct ConsistentEntries {
+    client: Client,
+    prefix: String,
+    options: ReadOptions,
+    page: VecDeque<ConsistentEntry>,
+    cursor: Option<String>,
+    /// `None` before the first page.
+    pub(crate) revision: Option<u64>,
+}
+
+impl ConsistentEntries {
+    /// The next entry, or `None` after the last one.
+    ///
+    /// # Errors
+    /// See [`Error`]. The next call resumes at the same position, which fails with
+    /// [`Code::Compacted`](crate::Code::Compacted) once the revision is no longer kept.
+    pub async fn next(&mut self) -> Result<Option<ConsistentEntry>, Error> {
+        while self.page.is_empty() && (self.revision.is_none() || self.cursor.is_some()) {
+            let cursor = self.cursor.as_deref();
+            let page = self
+                .client
+                .list_consistent(&self.prefix, Some(1_000), cursor, &self.options)
+                .await?;
+            self.page = page.entries.into();
+            self.cursor = page.cursor;
+            self.revision = Some(page.revision);
+        }
+        Ok(self.page.pop_front())
     }
 }
 

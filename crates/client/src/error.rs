@@ -88,6 +88,9 @@ pub enum Error {
         /// What was wrong with the answer.
         why: String,
     },
+    /// A variable, or the file that it names, is not valid. The client has sent nothing.
+    #[error("{0}")]
+    BadEnvironment(String),
 }
 
 /// Converts the error `UnknownKey` (the entry does not exist) to `Ok(None)`.

@@ -27,7 +27,8 @@ const TRIES_MAX: u32 = 20;
 
 /// A lease that is renewed in the background. Dropping this value revokes the lease.
 #[derive(Debug)]
-pub(crate) struct Kept {
+#[must_use = "the lease is revoked when this value is dropped"]
+pub struct KeptLease {
     pub(crate) id: String,
     /// The lease is guaranteed to be valid until this time, as measured by [`clock::now`].
     ends: watch::Receiver<Duration>,
@@ -35,20 +36,35 @@ pub(crate) struct Kept {
     keeping: JoinHandle<Result<(), Error>>,
 }
 
-impl Kept {
-    /// Creates a lease, and begins to renew it.
-    pub(crate) async fn grant(client: &Client, ttl: Duration) -> Result<Self, Error> {
+impl Client {
+    /// As [`Client::grant_lease`], but renews the lease for as long as the result lives.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn keep_lease(&self, ttl: Duration) -> Result<KeptLease, Error> {
         let asked = clock::now();
-        let Lease { id, ttl_ms } = client.grant_lease(ttl).await?;
+        let Lease { id, ttl_ms } = self.grant_lease(ttl).await?;
         let ttl = Duration::from_millis(ttl_ms);
         let (ends, receiver) = watch::channel(asked + ttl);
-        let keeping = tokio::spawn(keep(client.clone(), id.clone(), ttl, ends));
-        Ok(Self {
+        let keeping = tokio::spawn(keep(self.clone(), id.clone(), ttl, ends));
+        Ok(KeptLease {
             id,
             ends: receiver,
             ttl,
             keeping,
         })
+    }
+}
+
+impl KeptLease {
+    /// The id, for [`ConsistentOptions::lease`](crate::ConsistentOptions::lease).
+    pub fn id(&self) -> &str {
+        &self.id
+    }
+
+    /// Waits until the lease may have ended: it is revoked, or no renewal has succeeded in time.
+    pub async fn lost(&self) {
+        self.nearly_over(Duration::ZERO).await;
     }
 
     /// How long the lease is still guaranteed to be valid. If the result is zero, the
@@ -80,11 +96,11 @@ impl Kept {
         }
     }
 
-    /// Revokes the lease.
+    /// Revokes the lease, which deletes its entries.
     ///
     /// # Errors
     /// [`Code::UnknownLease`] if the lease had already expired or was revoked.
-    pub(crate) async fn end(self) -> Result<(), Error> {
+    pub async fn release(self) -> Result<(), Error> {
         drop(self.ends);
         // Joining the task fails only if the runtime is shutting down. Ignore that
         // error, because the lease then expires by itself.

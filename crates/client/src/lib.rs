@@ -25,16 +25,19 @@ mod clock;
 mod connect;
 mod consistent;
 mod consistent_entry;
+mod consistent_follow;
 mod discovery;
 mod doctor;
 mod endpoint;
 mod entry;
+mod environment;
 mod error;
 mod follow;
 mod gateway;
 mod health;
 mod instance;
 mod keeper;
+mod kept_instance;
 mod key_page;
 mod keys;
 mod lag;
@@ -53,6 +56,7 @@ mod request_id;
 mod retry;
 mod rights;
 mod services;
+mod services_follow;
 mod shared;
 mod sse;
 mod status;
@@ -62,6 +66,7 @@ mod timeline;
 #[cfg(feature = "tls")]
 mod trust;
 mod txn;
+mod update;
 mod upload;
 mod user_event;
 #[cfg(feature = "tls")]
@@ -76,10 +81,11 @@ pub use access::{
 };
 pub use binary::{Binary, EntryValue, Payload};
 pub use client::{Client, Probe, TIMEOUT};
-pub use consistent::{ConsistentOptions, ReadOptions};
+pub use consistent::{ConsistentEntries, ConsistentOptions, ReadOptions};
 pub use consistent_entry::{
     ConsistentChange, ConsistentEntry, ConsistentList, ConsistentWritten, Revision, VersionList,
 };
+pub use consistent_follow::ConsistentFollow;
 pub use discovery::{Discovery, ProviderInfo, ProviderState};
 pub use doctor::{Check, CheckState, Diagnosis, Finding};
 pub use endpoint::{Endpoint, EndpointList};
@@ -87,11 +93,15 @@ pub use entry::{
     Batch, BatchResult, BatchResults, ChangeKind, Entry, EntryList, Operation, OperationKind,
     SharedChange, Written,
 };
+#[doc(hidden)]
+pub use environment::with_port;
 pub use error::Error;
 pub use follow::Follow;
 pub use gateway::Messages;
 pub use health::{Health, HealthCondition, HealthReport, StoreUse};
 pub use instance::{Instance, InstanceCheck, InstanceList, Registration, ServiceCheck};
+pub use keeper::KeptLease;
+pub use kept_instance::KeptInstance;
 pub use key_page::{KeyCount, KeyPage, KeyQuery};
 pub use keys::{
     AllKeys, KeyList, KeyUse, ManagersKeyList, ManagersKeyUse, MemberKeys, MemberManagersKeys,
@@ -116,6 +126,7 @@ pub use recover::{
 };
 pub use rights::{KeyRange, Rights};
 pub use services::{HeldInstance, ServiceQuery};
+pub use services_follow::ServicesFollow;
 pub use shared::{Ack, Entries, WriteOptions};
 pub use status::{DiskUse, MemberCounts, NodeStatus, SharedUse};
 #[doc(hidden)]
@@ -123,6 +134,7 @@ pub use subject::{common_name, last_common_name};
 pub use time::{parse_duration, rfc3339};
 pub use timeline::{Timeline, TimelineEvent};
 pub use txn::{Compare, Comparison, Txn, TxnOperation, TxnOperationResult, TxnResult};
+pub use update::Update;
 pub use user_event::{EventList, UserEvent};
 pub use view::{View, ViewList, ViewMember};
 pub use watch::{EventFilter, Watch, WatchFilter, Watched};

@@ -28,7 +28,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::client::{Call, Client};
 use crate::consistent_entry::Revision;
 use crate::error::Error;
-use crate::keeper::Kept;
+use crate::keeper::KeptLease;
 use crate::lock_queue::{ElectionList, HeldLock, LockList, LockPlace, LockQueue};
 use crate::path::{percent_encode, query};
 use crate::problem::Code;
@@ -99,7 +99,7 @@ impl LockOptions {
 pub struct Lock {
     client: Client,
     held: HeldLock,
-    kept: Kept,
+    kept: KeptLease,
 }
 
 impl Lock {
@@ -147,7 +147,7 @@ impl Lock {
     /// # Errors
     /// [`Code::UnknownLease`] if the client had already lost the lock.
     pub async fn release(self) -> Result<(), Error> {
-        self.kept.end().await
+        self.kept.release().await
     }
 }
 
@@ -337,7 +337,7 @@ impl Client {
     ) -> Result<Result<Lock, S>, Error> {
         let mut stop = pin!(stop);
         let kept = tokio::select! {
-            kept = Kept::grant(self, options.ttl) => kept?,
+            kept = self.keep_lease(options.ttl) => kept?,
             stop = &mut stop => return Ok(Err(stop)),
         };
         let taken = tokio::select! {
@@ -358,7 +358,7 @@ impl Client {
         // The client did not get the lock. Revoke the lease, so that the next client in
         // the queue does not have to wait until the lease expires. If no node answers,
         // the lease expires by itself.
-        let _ = timeout(self.timeout, kept.end()).await;
+        let _ = timeout(self.timeout, kept.release()).await;
         ended
     }
 
@@ -367,7 +367,7 @@ impl Client {
         path: &str,
         value: &[u8],
         options: &LockOptions,
-        kept: &Kept,
+        kept: &KeptLease,
     ) -> Result<HeldLock, Error> {
         let began = Instant::now();
         loop {

@@ -191,6 +191,26 @@ pub(crate) fn wait(rounds: usize) -> Duration {
     full / 2 + full.mul_f64(random() as f64 / u64::MAX as f64 / 2.0)
 }
 
+/// A wait that grows with each failure. Cancelling it does not make it begin again.
+#[derive(Debug, Default)]
+pub(crate) struct Backoff {
+    failures: usize,
+    until: Option<tokio::time::Instant>,
+}
+
+impl Backoff {
+    pub(crate) fn fail(&mut self) {
+        self.failures += 1;
+        self.until = Some(tokio::time::Instant::now() + wait(self.failures));
+    }
+
+    pub(crate) async fn over(&self) {
+        if let Some(until) = self.until {
+            tokio::time::sleep_until(until).await;
+        }
+    }
+}
+
 /// Whether the error shows that the node has already waited for a leader. In that case,
 /// another round of retries would not help.
 fn has_waited(error: &Error) -> bool {
@@ -228,6 +248,7 @@ fn worth_another(error: &Error, repeatable: bool) -> bool {
         Error::Etcd { code, .. } => repeatable && *code == UNAVAILABLE,
         Error::BadAddress { .. }
         | Error::BadToken
+        | Error::BadEnvironment(_)
         | Error::BadCertificate(_)
         | Error::NotUnderstood { .. } => false,
     }

@@ -56,7 +56,8 @@ impl HeldInstance {
         &self.instance
     }
 
-    /// Resolves when the node no longer holds the instance, as when it restarts. Hold it again then.
+    /// Resolves when the node no longer holds the instance, as when it restarts.
+    /// [`Client::keep_instance`] holds it again then.
     pub async fn ended(&mut self) {
         while let Ok(Some(Ok(_))) = timeout(SILENCE_MAX, self.body.frame()).await {}
     }
