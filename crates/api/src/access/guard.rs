@@ -41,8 +41,9 @@ use crate::app::App;
 use crate::consistent::unread;
 use crate::consul::store;
 use crate::etcd::{self, Call, Counted};
+use crate::exchange::answer::unbuffered;
 use crate::exchange::in_flight::InFlight;
-use crate::exchange::refusal::Refusal;
+use crate::exchange::refusal::{Refusal, short};
 use crate::server::connection::Connection;
 use crate::ui;
 
@@ -181,7 +182,7 @@ impl Checked {
                         .unwrap_or_else(IntoResponse::into_response),
                     // The route of `/` needs a role, and a browser has none before its login.
                     None if ui::is_browser_at_root(&request) => ui::redirect(),
-                    _ => router.call(request).await?,
+                    _ => unbuffered(router.call(request).await?),
                 };
                 in_flight.answered(response, reads)
             }
@@ -423,7 +424,10 @@ fn check(
         _ => host(request).unwrap_or_default(),
     };
     let scheme = if encrypted { "https://" } else { "http://" };
-    check_origin(headers, scheme, host)?;
+    // The dashboard's files have no data. If they were refused, the page could not show a refusal.
+    if !ui::is_open(request) {
+        check_origin(headers, scheme, host)?;
+    }
     Ok(client)
 }
 
@@ -456,7 +460,7 @@ fn check_host(request: &Request) -> Result<&str, Refusal> {
 fn forbidden_host() -> Refusal {
     Refusal::new(
         Code::ForbiddenHost,
-        "the Host header must be an IP address or localhost, so that no web page can control this node through its own domain name: address the node by IP, for example http://127.0.0.1:7777",
+        "the Host header must be an IP address or localhost, so that no web page can control this node through its own domain name: address the node by IP, for example http://127.0.0.1:7777; for a name, as behind a proxy, the node needs tokens or TLS",
     )
 }
 
@@ -486,17 +490,24 @@ fn is_address(host: &str) -> bool {
 
 /// Refuses a cross-origin request from a web page. A browser sends the address of the page's server
 /// in the `Origin` header.
+///
+/// A proxy can change the scheme and the host, so that only the browser can compare the origins. It
+/// sends the result in `Sec-Fetch-Site`, which no script can set. Browsers send that header only to
+/// HTTPS and to loopback names, so DNS rebinding does not produce it.
 fn check_origin(headers: &HeaderMap, scheme: &str, host: &str) -> Result<(), Refusal> {
     for origin in headers.get_all(ORIGIN) {
-        let page = origin
-            .to_str()
-            .ok()
-            .and_then(|text| text.strip_prefix(scheme));
-        if page.is_none_or(|page| !page.eq_ignore_ascii_case(host)) {
-            return Err(Refusal::new(
-                Code::ForbiddenOrigin,
-                "a web page of another origin must not control this node: call the API from a program, or from a page that the node serves",
-            ));
+        let origin = origin.to_str().unwrap_or_default();
+        let page = origin.strip_prefix(scheme);
+        let is_own = page.is_some_and(|page| page.eq_ignore_ascii_case(host));
+        // An extension of the browser is no page of the proxy.
+        let is_proxied = (origin.starts_with("https://") || origin.starts_with("http://"))
+            && headers.get_all("sec-fetch-site").iter().eq(["same-origin"]);
+        if !is_own && !is_proxied {
+            let (origin, host) = (short(origin), short(host));
+            let detail = format!(
+                "a web page of another origin ({origin}) must not control this node ({scheme}{host}): call the API from a program, or from a page that the node serves; a proxy must serve HTTPS, or keep the scheme and the Host header with its port"
+            );
+            return Err(Refusal::new(Code::ForbiddenOrigin, detail));
         }
     }
     Ok(())

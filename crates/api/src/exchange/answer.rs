@@ -3,7 +3,7 @@
 
 use std::convert::Infallible;
 
-use axum::body::{Body, Bytes};
+use axum::body::{Body, Bytes, HttpBody};
 use axum::http::HeaderValue;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
@@ -62,5 +62,15 @@ pub(crate) fn in_pieces(parts: impl Iterator<Item = String> + Send + 'static) ->
     });
     let mut response = (json, Body::from_stream(pieces)).into_response();
     response.extensions_mut().insert(Claimed::default());
+    response
+}
+
+/// Tells a proxy to pass each part of a stream on at once. Otherwise nginx holds events back until
+/// its buffer is full, and copies a backup to its disk.
+pub(crate) fn unbuffered(mut response: Response) -> Response {
+    if response.body().size_hint().exact().is_none() {
+        let no = HeaderValue::from_static("no");
+        response.headers_mut().insert("x-accel-buffering", no);
+    }
     response
 }

@@ -56,6 +56,9 @@ use present::Present;
 /// connection as idle.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
+/// A stream that begins after this sequence number begins with a `reset`.
+const NEVER_KEPT: u64 = u64::MAX;
+
 /// The approximate JSON size of one member in a `reset` event, in bytes.
 const MEMBER_BYTES: usize = 512;
 
@@ -156,7 +159,11 @@ pub(crate) async fn watch(
     }
     let run = this.member.run;
     let start = Start::new(seen, run);
-    let events = ask(app.handle().subscribe(start.after(&filter))).await?;
+    let after = start.after(&filter);
+    // Firefox reports a response only when its body begins. So a stream without a `reset` begins
+    // with a comment.
+    let opening = (after != Some(NEVER_KEPT)).then_some(Ok(Message::DEFAULT_KEEP_ALIVE));
+    let events = ask(app.handle().subscribe(after)).await?;
     let name = filter
         .events
         .then(|| filter.name.as_deref().unwrap_or_default());
@@ -199,6 +206,7 @@ pub(crate) async fn watch(
         let message = feed.next().await.filter(|_| !feed.permit.is_revoked())?;
         Some((Ok(message), feed))
     });
+    let messages = stream::iter(opening).chain(messages);
     Ok(Sse::new(messages).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)))
 }
 
@@ -350,7 +358,6 @@ impl Start {
     /// resume. To force the `reset`, this function returns a number that is never in the node's
     /// event history.
     fn after(&self, filter: &Filter) -> Option<u64> {
-        const NEVER_KEPT: u64 = u64::MAX;
         match self {
             Self::Fresh if !filter.members && !filter.leader && filter.shared.is_none() => None,
             Self::Fresh | Self::Elsewhere => Some(NEVER_KEPT),

@@ -17,6 +17,7 @@ mod metrics;
 mod nodes;
 mod paging;
 mod pressing;
+mod proxies;
 mod querying;
 mod recovering;
 mod refusals;
