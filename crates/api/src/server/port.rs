@@ -25,7 +25,7 @@ use crate::etcd::Call;
 use crate::exchange::refusal::Refusal;
 use crate::log_limit::LogLimit;
 use crate::routes;
-use crate::server::tls::{Tls, invalid_certificate};
+use crate::server::tls::{Tls, invalid_certificate, is_too_old};
 
 /// The timeout for the headers of a request, and for an idle connection. After this
 /// time the connection is closed.
@@ -59,9 +59,8 @@ struct Shared {
     refused: Admission,
     /// Limits how often the port logs that the process has no free file descriptor.
     log: LogLimit,
-    /// Limits the log lines about protocol mismatches: TLS on a plain HTTP port, or plain HTTP on a
-    /// TLS port.
-    protocols: LogLimit<IpAddr>,
+    /// Limits the log lines about protocol mismatches, for each address and kind of mismatch.
+    protocols: LogLimit<(IpAddr, &'static str)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -219,15 +218,16 @@ impl Port {
         self.refuse(peer, || Refusal::new(Code::TlsNeeded, detail))
     }
 
-    /// Logs a protocol mismatch: TLS on a plain HTTP port, or plain HTTP on a TLS port. `spoken` is
-    /// what the client uses: `http` or `tls`.
+    /// Logs a protocol mismatch. `spoken` is what the client uses: `http`, `tls` or `old_tls`.
     pub(crate) fn note_protocol(&self, peer: SocketAddr, spoken: &'static str) {
         let address = peer.ip().to_canonical();
-        let Some(times) = self.0.protocols.note(Instant::now(), address) else {
+        let Some(times) = self.0.protocols.note(Instant::now(), (address, spoken)) else {
             return;
         };
         let remedy = if spoken == "tls" {
             "this port has no TLS: the client has to use http://; to enable TLS on the client port, pass --tls-cert and --tls-key"
+        } else if spoken == "old_tls" {
+            "the client has to use TLS 1.3 (in nginx: proxy_ssl_protocols TLSv1.3); to accept TLS 1.2, pass --tls-min-version 1.2"
         } else {
             "this port has TLS: the client has to use https://"
         };
@@ -256,11 +256,12 @@ impl Port {
     }
 
     /// Handles a failed TLS handshake. Counts a failure if the client's certificate is
-    /// not valid. Other errors are not counted, because a client may close its
-    /// connection at any time.
+    /// not valid, and logs a version that is too old. Other errors are not counted, because a
+    /// client may close its connection at any time.
     pub(crate) fn not_begun(&self, peer: SocketAddr, error: &io::Error) {
         match (self.app(), invalid_certificate(error)) {
             (Some(app), Some(why)) => app.failures().note_certificate(peer.ip(), why),
+            _ if is_too_old(error) => self.note_protocol(peer, "old_tls"),
             _ => tracing::trace!(%peer, %error, "no TLS connection"),
         }
     }

@@ -8,7 +8,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustls::{CertificateError, Error};
+use rustls::{CertificateError, Error, PeerIncompatible};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -95,4 +95,16 @@ pub(crate) fn invalid_certificate(error: &io::Error) -> Option<&CertificateError
         Error::InvalidCertificate(why) => Some(why),
         _ => None,
     }
+}
+
+/// Whether the handshake has failed because the client offers no version that the port accepts.
+pub(crate) fn is_too_old(error: &io::Error) -> bool {
+    matches!(
+        error.get_ref().and_then(|it| it.downcast_ref::<Error>()),
+        Some(Error::PeerIncompatible(
+            PeerIncompatible::SupportedVersionsExtensionRequired
+                | PeerIncompatible::Tls12NotOffered
+                | PeerIncompatible::Tls12NotOfferedOrEnabled
+        ))
+    )
 }

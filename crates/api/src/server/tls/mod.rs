@@ -13,6 +13,6 @@ mod pem;
 mod stream;
 
 pub use config::Tls;
-pub(crate) use handshake::{Begun, RECORD, handshake, invalid_certificate};
+pub(crate) use handshake::{Begun, RECORD, handshake, invalid_certificate, is_too_old};
 pub use pem::BadTls;
 pub(crate) use stream::Stream;
