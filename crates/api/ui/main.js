@@ -92,8 +92,9 @@ function banner() {
   const {trouble, heardAt, node} = cluster;
   if (!trouble) return null;
   const cause = trouble.status ? sentence(trouble.message) : `${node ? node.name : "The node"} does not answer.`;
+  const hasData = cluster.members.size > 0;
   return h("div.notice.bad.banner", {role: "alert", key: "banner"},
-    h("p", {}, heardAt > 0 && h("strong", {}, `This data is old, from ${time(heardAt)}. `), cause, " Reconnecting…"),
+    h("p", {}, hasData && h("strong", {}, `This data is old, from ${time(heardAt)}. `), cause, " Reconnecting…"),
     others.length > 0 && h("div.tools", {}, "Continue at", others.map(({name, host, base}) => {
       return h("a.button", {href: base + location.hash}, name, h("small", {}, host));
     })));

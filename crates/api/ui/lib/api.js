@@ -3,6 +3,8 @@
 
 const TOKEN = "dui-token";
 const TIMEOUT_MS = 20000;
+/** A node begins each stream with a message. After this silence, something on the way holds it back. */
+const OPENING_MS_MAX = 4000;
 
 /** A request has failed. The status is 0 if the node has not answered. */
 export class Problem extends Error {
@@ -19,6 +21,8 @@ export class Problem extends Error {
 }
 
 const unreachable = () => new Problem(0, "unreachable", "the node does not answer");
+const heldBack = () => new Problem(504, "held_back", "the node answers, but its stream of events does not arrive. " +
+  "If there is a proxy, turn off its buffering (in nginx: proxy_buffering off)");
 
 export const hasToken = () => sessionStorage.getItem(TOKEN) !== null;
 
@@ -70,6 +74,7 @@ async function send(method, path, {signal, headers, bytes, json}) {
   if (response.ok || response.status === 304) return response;
   // Etcd's routes call the detail `message`. A proxy's error is no JSON at all.
   const told = await response.json().catch(() => ({}));
+  if (!told.code && [502, 504].includes(response.status)) throw new Error("the node has not answered the proxy");
   const detail = told.code === "no_leader" ? "there is no leader" :
     told.detail || told.message || `the answer has the status ${response.status}`;
   throw new Problem(response.status, String(told.code), detail.replace(/^etcdserver: /, ""));
@@ -112,26 +117,41 @@ export const get = (path, signal) => request("GET", path, {signal});
 /**
  * Reads Server-Sent Events until the stream ends, which is an error. `EventSource` cannot send a token.
  * @param {string} path
- * @param {AbortSignal} signal
+ * @param {AbortSignal} signal Abort it after the error, to close the connection.
  * @param {(name: string, data: any) => void} handle The first event is `open`, without data.
  * @returns {Promise<never>}
  */
 export async function watch(path, signal, handle) {
   /** @param {unknown} error */
   const fail = error => Promise.reject(error instanceof Problem ? error : unreachable());
-  const response = await send("GET", path, {signal}).catch(fail);
+  const response = await promptly(send("GET", path, {signal}), signal).catch(fail);
   const reader = /** @type {ReadableStream} */ (response.body).pipeThrough(new TextDecoderStream()).getReader();
-  handle("open", null);
-  let rest = "";
+  let [rest, isOpen] = ["", false];
   for (;;) {
-    const {value} = await reader.read().catch(fail);
+    const {value} = await (isOpen ? reader.read() : promptly(reader.read(), signal)).catch(fail);
     if (value === undefined) throw unreachable();
     const messages = (rest + value).split("\n\n");
     rest = messages.pop() || "";
     for (const message of messages) {
+      if (!isOpen) handle("open", null);
+      isOpen = true;
       const lines = message.split("\n");
       const [name, data] = ["event:", "data:"].map(field => lines.find(line => line.startsWith(field)));
       if (name && data) handle(name.slice(6).trim(), JSON.parse(data.slice(5)));
     }
   }
+}
+
+/**
+ * Waits for a part of a stream's opening. Fails if the part is late although the node answers a later request.
+ * @template T
+ * @param {Promise<T>} part
+ * @param {AbortSignal} signal
+ * @returns {Promise<T>}
+ */
+function promptly(part, signal) {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => get("/v1/status", signal).then(heldBack).then(reject, reject), OPENING_MS_MAX);
+    part.then(resolve, reject).finally(() => clearTimeout(timer));
+  });
 }

@@ -14,7 +14,7 @@ const SMALL_CLUSTER = 16;
  * @property {Leader | null} leader
  * @property {NodeStatus | null} node The node that serves the page.
  * @property {Problem | null} trouble Why the data is old, if it is.
- * @property {number} heardAt When the node last answered.
+ * @property {number} heardAt When the data was last known to be current.
  */
 
 /** @type {Cluster} */
@@ -33,6 +33,7 @@ export function followCluster() {
       if (!(error instanceof Problem)) throw error;
       if (!signal.aborted && !document.hidden) cluster.trouble = error;
     });
+    control.abort();
     redraw();
     return 500;
   });
@@ -43,7 +44,7 @@ export function followCluster() {
       if (!signal.aborted) stream.abort();
       throw error;
     }
-    cluster.heardAt = Date.now();
+    if (!cluster.trouble) cluster.heardAt = Date.now();
     publish(null);
     return 2000;
   });

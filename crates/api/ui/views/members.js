@@ -1,4 +1,4 @@
-// Members: the map, the table, and why one member is in its state.
+// Members: the table, the map, and why one member is in its state.
 
 import {h} from "../lib/dom.js";
 import {count, duration, matches, time} from "../lib/format.js";
@@ -46,10 +46,10 @@ export function members({query: {id, q = ""}}) {
     {title: "Tags", style: "minor", cell: it => chips(tags(it))},
   ];
   const list = [
-    card(null, null, memberMap()),
     card(null, null,
       table("members", columns, rows, it => ({key: it.id, isSelected: it.id === id})),
       cluster.members.size === 1 && empty("This node is alone", "Start another node, and it joins.", "dui run")),
+    card(null, null, memberMap()),
   ];
   return [heading("Members", filter("Filter by name, state, role or tag")), split(list, id && details(id, role))];
 }
