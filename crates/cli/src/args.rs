@@ -257,7 +257,7 @@ pub(crate) enum Command {
     /// Use this command if most managers are permanently lost, or if parts of the cluster had no
     /// contact for weeks.
     Recover(RecoverArgs),
-    /// Saves the replicated state of the managers to a file.
+    /// Saves the entries, users and tokens of the cluster to a file.
     Backup(BackupArgs),
     /// Creates a cluster from a backup, or from a snapshot of etcd.
     ///

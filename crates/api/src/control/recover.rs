@@ -185,12 +185,12 @@ async fn shared(app: &App, choice: &str) -> Result<Recovered, Refusal> {
     })
 }
 
-/// A backup of everything that the managers have agreed on.
+/// A backup of everything that the managers have agreed on, and of the shared entries.
 ///
 /// Any node can create the backup. A majority of the managers confirms that the backup is
 /// up to date. To restore the backup, send it with `PUT /v1/restore` to a manager that
-/// belongs to no cluster. The backup contains no shared entries, because every node stores
-/// a copy of them.
+/// belongs to no cluster. The shared entries are those of the leader. They are left out
+/// while a manager runs release 0.2.0 or older.
 #[utoipa::path(
     get, path = "/v1/backup", operation_id = "getBackup", tag = "leader",
     responses(
@@ -309,7 +309,8 @@ pub(crate) async fn restore(
         let detail = "this is a snapshot of etcd: \"dui restore\" converts it and sends it here";
         return Err(Refusal::new(Code::BadBackup, detail));
     }
-    let mut backup = decoded.map_err(|bad| Refusal::new(Code::BadBackup, bad.to_string()))?;
+    let (mut backup, shared) =
+        decoded.map_err(|bad| Refusal::new(Code::BadBackup, bad.to_string()))?;
     if let Some(enrolment) = app.trust().enrolment.get()
         && enrolment.has_saved_secrets
         && id_of(&enrolment.ca) != backup.state.kv().roster().authority()
@@ -324,7 +325,7 @@ pub(crate) async fn restore(
     let revision_before = backup.state.revision();
     backup.state = backup.state.having_reached(least);
     let limit = TIMEOUT + Duration::from_secs(bytes / STORED_BYTES);
-    let cluster = within(limit, app.handle().restore(backup)).await?;
+    let cluster = within(limit, app.handle().restore_with(backup, shared)).await?;
     Ok(Json(RecoveredCluster {
         revision_before,
         ..recovered_cluster(&cluster)
@@ -333,12 +334,12 @@ pub(crate) async fn restore(
 
 /// Decodes a backup while its chunks arrive. If the client disconnects, the sender of
 /// `arriving` is dropped. This function then returns, and the decoded data is freed.
-fn decode(mut arriving: mpsc::Receiver<Bytes>) -> Result<Backup, BadBackup> {
+fn decode(mut arriving: mpsc::Receiver<Bytes>) -> Result<(Backup, Vec<core::Entry>), BadBackup> {
     let mut file = Loading::default();
     while let Some(part) = arriving.blocking_recv() {
         file.read(&part);
     }
-    file.finish()
+    file.finish_with_shared()
 }
 
 fn recovered_cluster(new: &dui_node::Recovered) -> RecoveredCluster {

@@ -1,4 +1,4 @@
-//! Save: `dui backup` writes the replicated state of the managers to a file, or checks such a file.
+//! Save: `dui backup` writes the data of a cluster to a file, or checks such a file.
 
 use std::io::{self, Read};
 use std::path::Path;
@@ -99,9 +99,12 @@ async fn save(client: &Client, path: &Path) -> Result<Text, Failure> {
             title.entries_revision()
         )));
     }
-    text.push(Text::line(
-        "it has no shared entries (\"dui export\" saves them), keys, token files or settings",
-    ));
+    text.push(Text::line(match title.has_shared() {
+        true => "it also has the shared entries, but no keys, token files or settings",
+        false => {
+            "it has no shared entries (\"dui export\" saves them), keys, token files or settings"
+        }
+    }));
     Ok(text)
 }
 
@@ -126,7 +129,11 @@ fn verify(path: &Path) -> Result<Text, Failure> {
     let mut buffer = vec![0; 256 << 10];
     let read = loop {
         match file.read(&mut buffer) {
-            Ok(0) => break loading.finish().map_err(|bad| format!("{name}: {bad}")),
+            Ok(0) => {
+                break loading
+                    .finish_with_shared()
+                    .map_err(|bad| format!("{name}: {bad}"));
+            }
             Ok(bytes) => {
                 loading.read(&buffer[..bytes]);
                 title.read(&buffer[..bytes]);
@@ -136,12 +143,20 @@ fn verify(path: &Path) -> Result<Text, Failure> {
         }
     };
     bar.clear();
-    let backup = read.map_err(Failure::failed)?;
+    let (backup, shared) = read.map_err(Failure::failed)?;
     let (cluster, made) = (backup.name, rfc3339(backup.made_ms));
     let mut text = Text::line(format!(
         "{name} is a whole backup of cluster {cluster}, from {made}"
     ));
     text.push(holding(backup.state.kv()));
+    let values = shared
+        .iter()
+        .filter(|it| it.is_live(backup.made_ms))
+        .count();
+    text.push(Text::line(match title.has_shared() {
+        true => format!("and {values} shared entries"),
+        false => "and no shared entries, since a manager ran release 0.2.0 or older".into(),
+    }));
     Ok(text)
 }
 

@@ -57,6 +57,85 @@ fn a_node_keeps_its_newest_backups_and_one_of_them_restores_above_a_bound() {
 }
 
 #[test]
+fn one_restore_brings_back_the_shared_entries_and_undoes_no_later_write() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name| dir.path().join(name).to_str().unwrap().to_owned();
+    let (file, data, cluster) = (path("backup"), path("data"), Cluster::new("both"));
+    let ann = cluster.start("ann", &[]);
+    eventually("a leader", || {
+        ann.ask(&["put", "c", "1", "--consistent"])
+            .status
+            .success()
+            .then_some(())
+    });
+    for key in ["kept", "changed", "deleted"] {
+        assert!(
+            ann.ask(&["put", key, "old", "--content-type", "a/b"])
+                .status
+                .success()
+        );
+    }
+    let kept = stdout(&ann.ask(&["get", "kept", "--json"]));
+    assert!(ann.ask(&["backup", &file]).status.success());
+    assert!(stdout(&ann.ask(&["backup", "--verify", &file])).contains("and 3 shared entries"));
+    drop(ann);
+
+    let other = Cluster::new("other");
+    let stranger = other.start("di", &["--expect", "3"]);
+    assert!(!stranger.ask(&["restore", &file]).status.success());
+    assert!(!stranger.ask(&["get", "kept"]).status.success());
+
+    let flags = ["--expect", "3", "--data-dir", &data];
+    let mut bo = cluster.start("bo", &flags);
+    let worker = cluster.start("cy", &["--role", "worker"]);
+    bo.sees("cy", "alive");
+    for write in [
+        &["put", "changed", "new"][..],
+        &["put", "deleted", "new"],
+        &["delete", "deleted"],
+    ] {
+        assert!(bo.ask(write).status.success());
+    }
+    let restored = bo.ask(&["restore", &file]);
+    assert!(restored.status.success(), "{}", stderr(&restored));
+    eventually("the worker has it", || {
+        worker.ask(&["get", "kept"]).status.success().then_some(())
+    });
+    drop(worker);
+    bo.signal(nix::sys::signal::Signal::SIGKILL);
+    bo.ends();
+    let bo = cluster.start("bo", &flags);
+    assert_eq!(stdout(&bo.ask(&["get", "kept", "--json"])), kept);
+    assert_eq!(stdout(&bo.ask(&["get", "changed"])), "new");
+    assert!(!bo.ask(&["get", "deleted"]).status.success());
+}
+
+#[test]
+fn shared_entries_that_do_not_fit_refuse_the_whole_restore() {
+    let (cluster, dir) = (Cluster::new("tight"), tempfile::tempdir().unwrap());
+    let file = dir.path().join("file");
+    let file = file.to_str().unwrap();
+    fs::write(file, vec![7; 1 << 20]).unwrap();
+    let ann = cluster.start("ann", &[]);
+    eventually("a leader", || {
+        ann.ask(&["put", "c", "1", "--consistent"])
+            .status
+            .success()
+            .then_some(())
+    });
+    for key in ["a", "b"] {
+        assert!(ann.ask(&["put", key, "--file", file]).status.success());
+    }
+    assert!(ann.ask(&["backup", file]).status.success());
+    drop(ann);
+    let bo = cluster.start("bo", &["--expect", "3", "--shared-memory", "1MiB"]);
+    assert!(stderr(&bo.ask(&["restore", file])).contains("raise --shared-memory"));
+    for absent in [&["get", "a"][..], &["get", "b"], &["leader"]] {
+        assert_eq!(bo.ask(absent).status.code(), Some(1));
+    }
+}
+
+#[test]
 fn files_from_the_future_are_reported_and_push_out_no_backup() {
     let (cluster, dir) = (Cluster::new("future"), tempfile::tempdir().unwrap());
     let mut flags = vec!["--backup-interval", "1s", "--backup-keep", "3"];

@@ -81,7 +81,7 @@ fn a_copy_goes_from_a_cluster_to_a_new_one() {
     let told = stdout(&saved);
     assert!(told.contains("up to revision"), "{told}");
     assert!(told.contains("consistent entries of cluster"), "{told}");
-    assert!(told.contains("no shared entries"), "{told}");
+    assert!(told.contains("also has the shared entries"), "{told}");
     let mode = fs::metadata(&file).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
     assert!(ann.ask(&["backup", "-"]).stdout.starts_with(b"duibckup"));

@@ -13,9 +13,14 @@ impl Title {
     /// Takes note of the next piece. Only the pieces up to the first entries are decoded.
     pub fn read(&mut self, piece: &[u8]) {
         self.bytes += piece.len() as u64;
-        if self.beginning.entries_revision().is_none() {
+        if self.beginning.entries_revision().is_none() && !self.beginning.has_state() {
             self.beginning.read(piece);
         }
+    }
+
+    /// Whether the backup has the shared entries.
+    pub fn has_shared(&self) -> bool {
+        self.beginning.has_shared()
     }
 
     /// How much of the backup has passed, from 0 to 1.

@@ -14,6 +14,7 @@ mod raft_service;
 pub(crate) mod record_file;
 mod recover;
 mod runner;
+mod saved_shared;
 pub(crate) mod serving;
 mod state;
 mod view_history;

@@ -4,8 +4,10 @@
 //! runner carries out one command at a time. A backup can be gigabytes in size, so callers encode
 //! and decode it on other threads.
 
+use std::mem;
 use std::time::Duration;
 
+use dui_core::Entry;
 use dui_disk::{Directory, Disk};
 use dui_kv::Store;
 use dui_managers::backup::Backup;
@@ -88,13 +90,36 @@ impl Handle {
     /// the backup differs from this node's cluster name, or if its consistent entries do not fit
     /// into this node's quota or disk. To restore under another name, set [`Backup::name`].
     pub async fn restore(&self, backup: Backup) -> Result<Recovered, NotDone> {
+        self.restore_with(backup, Vec::new()).await
+    }
+
+    /// The same, with the shared entries of the file.
+    #[doc(hidden)]
+    pub async fn restore_with(
+        &self,
+        backup: Backup,
+        shared: Vec<Entry>,
+    ) -> Result<Recovered, NotDone> {
         self.may_restore().await?;
         let store = backup.state.kv();
         // A restore compacts the history.
         self.require_room(store.used_bytes() - store.history_bytes())
             .await?;
+        let mut shared = self.check_shared(shared).await?;
+        // They come first, because a restore cannot be repeated once the cluster exists. But they
+        // must not get into a cluster that is going to refuse this backup.
+        let is_ours = self.this().await.is_ok_and(|it| it.cluster == backup.name);
+        if is_ours
+            && self
+                .leader()
+                .await
+                .is_ok_and(|it| it.state != LeaderState::Led)
+        {
+            self.merge_shared(mem::take(&mut shared)).await?;
+        }
         let order = Order::Restore(Box::new(backup));
         let new_cluster = self.order(order, new_cluster).await??;
+        self.merge_shared(shared).await?;
         self.leads(new_cluster).await
     }
 
@@ -262,7 +287,7 @@ fn size(bytes: u64) -> String {
     format!("{mib:.1} MiB ({bytes} bytes)")
 }
 
-fn stopped() -> NotDone {
+pub(super) fn stopped() -> NotDone {
     NotDone::new("stopped", "the node has stopped")
 }
 

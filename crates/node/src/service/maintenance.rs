@@ -7,6 +7,8 @@ use std::time::Duration;
 use dui_core::NodeId;
 use dui_kv::etcd_file::File;
 use dui_kv::{Header, Level};
+use dui_managers::manager::NotDone;
+use dui_managers::version::ClusterVersion;
 use futures_util::StreamExt;
 use prost::Message;
 use prost::bytes::Bytes;
@@ -113,8 +115,17 @@ impl Call for Backup {
 
     async fn run(self, service: &Service) -> Result<Download, Error> {
         service.require_here(Level::Admin, "backup")?;
-        match service.node().backup().await {
-            Ok(backup) => Ok(Download::of(backup.pieces())),
+        let pieces = async {
+            let backup = service.node().backup().await?;
+            // While the managers can return to an older release, that release must read the file.
+            let shared = match backup.state.version() >= ClusterVersion::SESSIONS {
+                true => Some(service.node().copy_shared().await?),
+                false => None,
+            };
+            Ok::<_, NotDone>(backup.pieces_with(shared))
+        };
+        match pieces.await {
+            Ok(pieces) => Ok(Download::of(pieces)),
             Err(refused) if refused.code == "not_leader" => Err(Error::NotLeader),
             Err(refused) => Err(Error::unavailable(refused.why)),
         }
