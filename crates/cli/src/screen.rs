@@ -2,7 +2,7 @@
 //! redrawn in place after each change.
 //!
 //! Colours and cursor movements are used only on terminals. If stdout is not a terminal, the output
-//! is plain text with a width of 80 columns. A picture must fit on the screen. Other text can have
+//! is plain text, and no line is cut or wrapped. A picture must fit on the screen. Other text can have
 //! more lines than the screen.
 
 use std::io::{self, IsTerminal, Write};
@@ -13,7 +13,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use serde::Serialize;
 
 use crate::failure::Failure;
-use crate::table::Layout;
+use crate::table::{ENDLESS, Layout};
 use crate::text::Text;
 
 /// Writes the output of a command to stdout.
@@ -25,8 +25,7 @@ pub(crate) struct Screen {
     drawn: usize,
 }
 
-/// The default width of the output, in columns. It is used if the width of the terminal is unknown,
-/// or if there is no terminal.
+/// The default width of the output, in columns. It is used if the width of the terminal is unknown.
 pub(crate) const COLUMNS: usize = 80;
 
 impl Screen {
@@ -51,7 +50,11 @@ impl Screen {
 
     /// The layout for text.
     pub(crate) fn layout(&self) -> Layout {
-        let (columns, _) = self.size();
+        let columns = if self.is_a_terminal() {
+            self.size().0
+        } else {
+            ENDLESS
+        };
         Layout {
             columns,
             colour: self.colour,

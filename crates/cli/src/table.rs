@@ -2,7 +2,7 @@
 //!
 //! Names, ids and numbers are never truncated, because users compare and copy them. Long values,
 //! such as the value of an entry, may be truncated. Sentences are wrapped. If the terminal is still
-//! too narrow, each row is printed on several lines.
+//! too narrow, each row is printed on several lines. In a pipe, a row is one whole line.
 
 use crate::text::{Paint, Text, cut, escape, width, wrap};
 
@@ -84,6 +84,10 @@ impl Cell {
     }
 }
 
+/// The width of a pipe.
+pub(crate) const ENDLESS: usize = usize::MAX;
+/// In a pipe, a wider cell does not widen its column. Else one large value would pad every row.
+const ALIGNED_COLUMNS_MAX: usize = 80;
 /// The number of spaces between two columns.
 const GAP: usize = 2;
 /// The minimum width of a column with values. In a narrower column, a truncated value
@@ -125,7 +129,7 @@ impl Table {
             return self.folded(layout);
         }
         let rows = self.rows.iter();
-        rows.map(|row| lines(row, &widths, layout.colour)).collect()
+        rows.map(|row| lines(row, &widths, layout)).collect()
     }
 
     fn widths(&self, columns: usize) -> Vec<usize> {
@@ -133,7 +137,10 @@ impl Table {
         let (mut widths, mut least) = (vec![0; count], vec![0; count]);
         for row in &self.rows {
             for (column, cell) in row.iter().enumerate() {
-                widths[column] = width(&cell.text).max(widths[column]);
+                let whole = width(&cell.text);
+                if columns != ENDLESS || whole <= ALIGNED_COLUMNS_MAX {
+                    widths[column] = whole.max(widths[column]);
+                }
                 least[column] = cell.columns_min().max(least[column]);
             }
         }
@@ -181,9 +188,7 @@ impl Record {
         let rest = layout.columns.saturating_sub(labels + GAP);
         let widths = [labels, rest.max(VALUE_COLUMNS_MIN)];
         let fields = self.0.iter();
-        fields
-            .map(|field| lines(field, &widths, layout.colour))
-            .collect()
+        fields.map(|field| lines(field, &widths, layout)).collect()
     }
 }
 
@@ -193,9 +198,14 @@ fn sum(widths: &[usize]) -> usize {
 }
 
 /// Renders one row. The result has several lines if the text of a cell is wrapped.
-fn lines(row: &[Cell], widths: &[usize], colour: bool) -> Text {
+fn lines(row: &[Cell], widths: &[usize], layout: Layout) -> Text {
     let both = row.iter().zip(widths);
-    let cells: Vec<_> = both.map(|(cell, columns)| cell.fitted(*columns)).collect();
+    let cells: Vec<_> = both
+        .map(|(cell, columns)| match layout.columns {
+            ENDLESS => vec![cell.text.clone()],
+            _ => cell.fitted(*columns),
+        })
+        .collect();
     let count = cells.iter().map(Vec::len).max().unwrap_or(0);
     let line = |number: usize| {
         let mut parts = Vec::new();
@@ -212,7 +222,7 @@ fn lines(row: &[Cell], widths: &[usize], colour: bool) -> Text {
             gap = left;
         }
         let parts = parts.iter().map(|(part, paint)| (part.as_str(), *paint));
-        Text::painted(parts, colour)
+        Text::painted(parts, layout.colour)
     };
     (0..count).map(line).collect()
 }
@@ -221,7 +231,7 @@ fn lines(row: &[Cell], widths: &[usize], colour: bool) -> Text {
 pub(crate) mod tests {
     use super::*;
 
-    /// The layout for output to a pipe, with a width of `columns`.
+    /// A layout with a width of `columns`, which neither paints nor folds.
     pub(crate) fn pipe(columns: usize) -> Layout {
         Layout {
             columns,
@@ -268,6 +278,17 @@ pub(crate) mod tests {
         assert!(
             narrow.as_str().contains("xxxxxxx…  nnnnnnnnnn  it"),
             "{narrow:?}"
+        );
+    }
+
+    #[test]
+    fn in_a_pipe_a_row_is_one_whole_line_and_pads_no_other() {
+        let (mut table, long) = (Table::new(&["A", "B"]), "so long".repeat(30));
+        table.row(vec![Cell::value(&long), Cell::prose(&long)]);
+        table.row(vec![Cell::value("x\ny"), "z".into()]);
+        assert_eq!(
+            table.render(pipe(ENDLESS)).as_str(),
+            format!("A     B\n{long}  {long}\nx\\ny  z\n")
         );
     }
 

@@ -1,5 +1,7 @@
 //! Value: prints the value of an entry.
 
+use std::sync::LazyLock;
+
 use dui_client::EntryValue;
 
 use crate::failure::Failure;
@@ -16,10 +18,12 @@ pub(super) fn show(value: &[u8]) -> Result<(), Failure> {
     Ok(screen.write(value)?)
 }
 
-/// The first characters of a value, for use in a table or in one line.
+/// A value for a table or for one line. A terminal gets only its first characters.
 pub(super) fn shown(value: &EntryValue) -> String {
     const CHARS_MAX: usize = 40;
+    static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| Screen::stdout().is_a_terminal());
     match value {
+        EntryValue::Text(text) if !*IS_TERMINAL => text.clone(),
         EntryValue::Text(text) => {
             let mut shown: String = text.chars().take(CHARS_MAX).collect();
             if shown.len() < text.len() {
