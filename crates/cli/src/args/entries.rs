@@ -100,7 +100,8 @@ pub(crate) struct DeleteArgs {
 pub(crate) struct ListArgs {
     #[command(flatten)]
     pub(crate) ask: Ask,
-    /// Lists only entries whose keys begin with this text.
+    /// Lists only entries whose keys begin with this text. A terminal shows the entries of the
+    /// nodes themselves only for "dui/".
     #[arg(default_value = "", hide_default_value = true)]
     pub(crate) prefix: String,
     /// Lists at most this many entries.

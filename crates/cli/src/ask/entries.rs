@@ -107,13 +107,16 @@ pub(crate) async fn list(args: ListArgs) -> Result<(), Failure> {
     } else {
         Names::of_members(&client).await?
     };
-    let limit = args.limit.unwrap_or(usize::MAX);
+    let (mut left, is_shown) = (args.limit.unwrap_or(usize::MAX), prefix::shown_by(&args));
     let clock = args.times.clock();
     let mut table = Table::new(&["KEY", "VALUE", "BYTES", "TTL", "AT", "BY"]);
-    for _ in 0..limit {
-        let Some(entry) = entries.next().await? else {
-            break;
-        };
+    while left > 0
+        && let Some(entry) = entries.next().await?
+    {
+        if !is_shown(&entry.key) {
+            continue;
+        }
+        left -= 1;
         if args.json {
             screen.print(&Text::json(&entry)?)?;
         } else {

@@ -3,6 +3,7 @@
 use dui_client::{Client, KeyQuery};
 use serde::Serialize;
 
+use super::prefix::{OF_NODES, shown_by};
 use crate::args::ListArgs;
 use crate::failure::Failure;
 use crate::screen::Screen;
@@ -29,10 +30,15 @@ impl<'a> Line<'a> {
 /// Prints the number of entries.
 pub(super) async fn count(client: &Client, args: &ListArgs) -> Result<(), Failure> {
     let (prefix, stale) = (&args.prefix, args.consistent.stale);
-    let count = match args.consistent.consistent {
+    let mut count = match args.consistent.consistent {
         true => client.count_consistent(prefix, stale).await?,
         false => client.count_shared(prefix).await?,
     };
+    if OF_NODES.starts_with(prefix) && !shown_by(args)(OF_NODES) {
+        count.count = count
+            .count
+            .saturating_sub(client.count_shared(OF_NODES).await?.count);
+    }
     Screen::stdout().answer(args.json, &count, || Text::line(count.count.to_string()))
 }
 
@@ -40,6 +46,7 @@ pub(super) async fn count(client: &Client, args: &ListArgs) -> Result<(), Failur
 pub(super) async fn list(client: &Client, args: &ListArgs) -> Result<(), Failure> {
     let screen = Screen::stdout();
     let (mut left, mut cursor) = (args.limit.unwrap_or(usize::MAX), None);
+    let is_shown = shown_by(args);
     while left > 0 {
         let query = query(args).limit(left.min(PAGE_MAX) as u16);
         let page = match args.consistent.consistent {
@@ -48,7 +55,10 @@ pub(super) async fn list(client: &Client, args: &ListArgs) -> Result<(), Failure
         };
         let keys = page.keys.iter().map(|key| Line::Key(key));
         let prefixes = page.prefixes.iter().map(|prefix| Line::Prefix(prefix));
-        let mut lines: Vec<_> = keys.chain(prefixes).collect();
+        let mut lines: Vec<_> = keys
+            .chain(prefixes)
+            .filter(|it| is_shown(it.text()))
+            .collect();
         lines.sort_by_key(Line::text);
         let shown = lines.iter().map(|line| match args.json {
             true => Text::json(line),

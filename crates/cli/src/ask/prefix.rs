@@ -2,6 +2,7 @@
 
 use dui_client::{Client, Code, Error, Operation, WriteOptions};
 
+use crate::args::ListArgs;
 use crate::failure::Failure;
 use crate::screen::Screen;
 use crate::table::Record;
@@ -9,7 +10,7 @@ use crate::text::Text;
 
 /// The key prefix of the entries in which nodes publish data about themselves. `dui delete` removes
 /// such entries only if the user's prefix also begins with this string.
-const OF_NODES: &str = "dui/";
+pub(super) const OF_NODES: &str = "dui/";
 /// The highest number of operations in one request.
 const BATCH_MAX: usize = 1_000;
 
@@ -89,6 +90,12 @@ pub(super) async fn delete(
 /// if the prefix also begins with `dui/`.
 pub(super) fn is_meant(prefix: &str, key: &str) -> bool {
     prefix.starts_with(OF_NODES) || !key.starts_with(OF_NODES)
+}
+
+/// The keys that `dui list` shows. People see those of the nodes only if they ask.
+pub(super) fn shown_by(args: &ListArgs) -> impl Fn(&str) -> bool {
+    let is_all = args.json || args.consistent.consistent || !Screen::stdout().is_a_terminal();
+    move |key| is_all || args.prefix == "dui" || is_meant(&args.prefix, key)
 }
 
 fn none(prefix: &str) -> Failure {

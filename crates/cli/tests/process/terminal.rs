@@ -253,3 +253,35 @@ fn a_table_is_whole_however_low_the_terminal_is_and_a_live_view_fits_it() {
         format!("… {} more", MEMBERS - shown)
     );
 }
+
+#[test]
+fn people_see_the_entries_of_nodes_on_request_and_a_pipe_gets_everything_whole() {
+    let cluster = Cluster::new("hidden");
+    let (ann, long) = (cluster.start("ann", &[]), "long ".repeat(50));
+    for key in ["dui/mine", "mine"] {
+        assert!(ann.ask(&["put", key, &long]).status.success());
+    }
+    let seen = |more: &[&str]| {
+        on_a_terminal(
+            dui()
+                .args(["list", "--addr", &ann.field("client")])
+                .args(more),
+        )
+    };
+    for flags in [&["--limit", "1"][..], &["--keys-only"]] {
+        let seen = seen(flags);
+        assert!(
+            seen.contains("mine") && !seen.contains("dui/") && !seen.contains(&long),
+            "{seen}"
+        );
+    }
+    assert_eq!(seen(&["--count"]).trim(), "1");
+    assert!(seen(&["dui/"]).contains("dui/mine") && seen(&["--json"]).contains("dui/mine"));
+    let piped = stdout(&ann.ask(&["list"]));
+    assert!(
+        piped
+            .lines()
+            .any(|it| it.starts_with("dui/mine") && it.contains(&long)),
+        "{piped}"
+    );
+}
