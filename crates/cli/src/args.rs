@@ -6,6 +6,7 @@
 
 mod access;
 mod address;
+mod brief;
 mod consistent;
 mod context;
 mod entries;
@@ -390,6 +391,9 @@ pub(crate) struct StatusArgs {
     /// Shows a line for each node of the cluster. Each node reports its own state.
     #[arg(long)]
     pub(crate) cluster: bool,
+    /// Exits with 1 unless the verdict is that the cluster is healthy.
+    #[arg(long)]
+    pub(crate) check: bool,
     /// Prints JSON, in the form of the HTTP API.
     #[arg(long)]
     pub(crate) json: bool,
@@ -669,6 +673,9 @@ pub(crate) struct DoctorArgs {
     // `Ask` cannot be used here, because both `Ask` and `flags` define `--token-file`.
     #[command(flatten)]
     pub(crate) address: Address,
+    /// Asks a node of this context [default: the current context, unless you pass settings].
+    #[arg(long, env = "DUI_CONTEXT", value_name = "NAME")]
+    pub(crate) context: Option<String>,
     /// Prints JSON, in the form of the HTTP API.
     #[arg(long)]
     pub(crate) json: bool,

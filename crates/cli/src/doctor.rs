@@ -12,8 +12,9 @@ use clap::CommandFactory;
 use dui_client::{Check, CheckState, Diagnosis, Error, Finding};
 use dui_node::PeerPlace;
 
-use crate::args::{Cli, DoctorArgs};
+use crate::args::{Ask, Cli, DoctorArgs};
 use crate::ask;
+use crate::context::chosen;
 use crate::failure::{FAILED, Failure};
 use crate::screen::Screen;
 use crate::settings::{Loaded, load_for};
@@ -40,6 +41,11 @@ async fn asked(
     loaded: &Result<Loaded, Vec<String>>,
 ) -> Result<Option<Diagnosis>, Failure> {
     let settings = loaded.as_ref().ok().map(|loaded| &loaded.settings);
+    let join = settings.map(|settings| settings.join.value.as_slice());
+    let join = Vec::from_iter(join.unwrap_or_default().iter().map(PeerPlace::to_string));
+    if let Some(ask) = of_context(args)? {
+        return Ok(Some(ask::client(&ask)?.doctor(&join).await?));
+    }
     // The setting `token_file` may point to the file that a node uses to check tokens. Such a file
     // has hashes but no token. In that case, `token::read` returns `None`, and the file is ignored.
     let file = settings.and_then(|settings| settings.token_file.value.as_deref());
@@ -65,9 +71,25 @@ async fn asked(
             return Ok(None);
         }
     }
-    let join = settings.map(|settings| settings.join.value.as_slice());
-    let join = join.unwrap_or_default().iter().map(PeerPlace::to_string);
-    Ok(Some(client.doctor(&join.collect::<Vec<_>>()).await?))
+    Ok(Some(client.doctor(&join).await?))
+}
+
+/// `None` unless a context names the node. Whoever passes the settings of a node means this host.
+fn of_context(args: &DoctorArgs) -> Result<Option<Ask>, Failure> {
+    let context = args.context.clone().filter(|it| !it.is_empty());
+    let means_host = args.config.is_some()
+        || args
+            .flags
+            .names()
+            .any(|it| !["join", "token-file"].contains(&it));
+    let is_meant = context.is_some()
+        || !means_host && ask::given(&args.address).is_empty() && chosen(None)?.is_some();
+    Ok(is_meant.then(|| Ask {
+        address: args.address.clone(),
+        context,
+        token_file: args.flags.get("token-file").map(Into::into),
+        ..Ask::default()
+    }))
 }
 
 /// Makes a diagnosis in this process, without a running node.

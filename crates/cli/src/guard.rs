@@ -31,6 +31,7 @@ use nix::unistd::{Pid, close, getsid, pipe2, read, write};
 use tokio::process::{Child, Command};
 use tokio::time::sleep;
 
+use crate::ask::Heritage;
 use crate::descendants;
 use crate::exec::LOCK;
 use crate::parent;
@@ -52,6 +53,7 @@ impl<'a> Guard<'a> {
     /// lock can be lost, minus `margin`.
     pub(crate) fn start(
         command: &[OsString],
+        heritage: &Heritage,
         lock: &'a Lock,
         margin: Duration,
     ) -> io::Result<Self> {
@@ -76,6 +78,7 @@ impl<'a> Guard<'a> {
             .env(LOCK, lock.key())
             // A signal to the group of `dui lock` must not stop the guard too.
             .process_group(0);
+        heritage.pass_to(&mut guard);
         if stdin().is_terminal() {
             // The command runs in a background process group, which cannot read from the terminal.
             // So give the command an empty stdin.

@@ -7,10 +7,11 @@
 
 use std::collections::BTreeSet;
 use std::fs::read_to_string;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
 use dui::host::home::Home;
+use dui_client::with_port;
 
 use crate::stderr;
 use crate::text::Text;
@@ -66,21 +67,6 @@ pub(crate) fn client(given: &str) -> String {
 /// Completes an address that a user has given with the default health port.
 pub(crate) fn health_at(given: &str) -> String {
     with_port(given, health_port())
-}
-
-/// Appends `port` if the address is only a host, with or without a scheme.
-fn with_port(given: &str, port: u16) -> String {
-    let (scheme, host) = given.split_at(given.find("://").map_or(0, |at| at + 3));
-    let host = host.trim_end_matches('/');
-    if host.parse::<Ipv6Addr>().is_ok() {
-        return format!("{scheme}[{host}]:{port}");
-    }
-    // A number is a port whose host is missing.
-    let is_name = !host.contains([':', '/']) && !host.bytes().all(|byte| byte.is_ascii_digit());
-    match is_name || host.ends_with(']') {
-        true => format!("{scheme}{host}:{port}"),
-        false => given.into(),
-    }
 }
 
 /// The address of a node on this host. If nothing listens on the default port, returns

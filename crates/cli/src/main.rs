@@ -98,7 +98,7 @@ async fn dispatch(command: Command) -> Result<u8, Failure> {
         Command::Invite(args) => ask::invite(args).await,
         Command::Expel(args) => ask::expel(args).await,
         Command::Up(args) => return Box::pin(up::up(args)).await,
-        Command::Status(args) => ask::status(args).await,
+        Command::Status(args) => return ask::status(args).await,
         Command::Members(args) => while_read(args.watch, ask::members(args)).await,
         Command::Leader(args) => return while_read(args.watch, ask::leader(args)).await,
         Command::Views(args) => while_read(args.watch, ask::views(args)).await,

@@ -15,6 +15,7 @@ use std::time::Duration;
 use dui_client::Lock;
 use tokio::time::sleep;
 
+use crate::ask::Heritage;
 use crate::exec::{GRACE, LOCK};
 use crate::failure::Failure;
 use crate::guard::Guard;
@@ -31,10 +32,10 @@ const KILL: u32 = 20;
 const GUARD: u32 = 40;
 
 /// A user's command that runs under a lock, and its time limits.
-#[derive(Debug)]
 pub(crate) struct Task<'a> {
     /// The program and its arguments.
     pub(crate) command: &'a [OsString],
+    pub(crate) heritage: &'a Heritage,
     pub(crate) time_max: Option<Duration>,
     /// The TTL of the lock's lease: how long the lock stays valid after the last renewal.
     pub(crate) ttl: Duration,
@@ -53,7 +54,8 @@ impl Task<'_> {
     /// Runs the command, and returns its exit code. If a signal killed the command,
     /// returns the code that a shell would return: 128 plus the signal number.
     pub(crate) async fn run(self, lock: &Lock, signals: &mut Signals) -> Result<u8, Failure> {
-        let guard = Guard::start(self.command, lock, self.ttl / GUARD).map_err(failed)?;
+        let guard =
+            Guard::start(self.command, self.heritage, lock, self.ttl / GUARD).map_err(failed)?;
         let passing = signals.pass_on(guard.id());
         tokio::select! {
             biased;

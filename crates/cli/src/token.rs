@@ -5,7 +5,8 @@
 //! to the node's own token file. That file has only hashes of tokens, so the command finds no token
 //! in it.
 
-use std::path::Path;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -25,7 +26,6 @@ const TOKEN_BYTES: usize = 32;
 /// # Errors
 /// If `DUI_TOKEN_FILE` points to a file that cannot be read.
 pub(crate) fn of_environment() -> Result<Option<Secret>, Failure> {
-    let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
     if let Some(token) = variable("DUI_TOKEN") {
         return Ok(Some(Secret::new(token.to_string_lossy().into_owned())));
     }
@@ -33,6 +33,17 @@ pub(crate) fn of_environment() -> Result<Option<Secret>, Failure> {
         Some(path) => read(Path::new(&path)).map_err(Failure::usage),
         None => Ok(None),
     }
+}
+
+/// The file that [`of_environment`] reads, if it reads one.
+pub(crate) fn file_of_environment() -> Option<PathBuf> {
+    variable("DUI_TOKEN_FILE")
+        .filter(|_| variable("DUI_TOKEN").is_none())
+        .map(PathBuf::from)
+}
+
+fn variable(name: &str) -> Option<OsString> {
+    std::env::var_os(name).filter(|value| !value.is_empty())
 }
 
 /// Reads a token from a file, which must have one.

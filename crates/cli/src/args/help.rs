@@ -4,6 +4,8 @@
 
 use clap::Command;
 
+use super::brief;
+
 /// The groups of commands in the help, with their titles.
 const GROUPS: &[(&str, &[&str])] = &[
     (
@@ -110,7 +112,10 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("leave", &["dui leave --wait"]),
     ("health", &["dui health", "dui health --ready"]),
     ("sim", &["dui sim --nodes 1000 --loss 5 --kill 3"]),
-    ("status", &["dui status", "dui status --cluster"]),
+    (
+        "status",
+        &["dui status", "dui status --cluster", "dui status --check"],
+    ),
     (
         "members",
         &[
@@ -133,6 +138,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "dui watch --members",
             "dui watch --shared config/ --json",
             "dui watch --consistent jobs/",
+            "dui watch --consistent app/ --service web --initial --window 1s --exec ./render",
             "dui watch --event deploy --exec ./deploy.sh",
         ],
     ),
@@ -185,7 +191,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         "lock",
         &[
             "dui lock nightly -- ./backup.sh --all",
-            "dui lock nightly --wait 0s -- ./backup.sh",
+            "dui lock nightly --cooldown 1h -- ./backup.sh",
             "dui lock downloads --slots 3 -- ./download.sh",
         ],
     ),
@@ -313,6 +319,7 @@ pub(super) fn explained(command: Command) -> Command {
         .after_help("\"dui COMMAND --help\" has examples.")
         .after_long_help(notes.join("\n"))
         .mut_subcommands(with_examples)
+        .mut_subcommands(brief::shortened)
 }
 
 #[cfg(test)]

@@ -19,6 +19,10 @@ pub(crate) struct LockArgs {
     /// that uses this lock.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = number::<u32, 1, 100>)]
     pub(crate) slots: u32,
+    /// Skips the command, quietly and with exit code 0, if a run with --cooldown and this name began
+    /// within this time on the cluster's clock. A failed run counts too.
+    #[arg(long, value_name = "DURATION", requires = "command", value_parser = duration)]
+    pub(crate) cooldown: Option<Duration>,
     #[command(flatten)]
     pub(crate) hold: HoldArgs,
     /// The id of the parent process. With this flag, this process replaces itself with the command

@@ -46,6 +46,14 @@ pub(crate) struct WatchArgs {
         value_parser = number::<u64, 1, { i64::MAX }>
     )]
     pub(crate) rev: Option<u64>,
+    /// With --consistent: begins with the present entries. --exec also runs when they are complete,
+    /// even if there are none.
+    #[arg(long, requires = "consistent", conflicts_with_all = ["rev", "no_follow"])]
+    pub(crate) initial: bool,
+    /// Shows the present instances of this service, or of all, and then their changes. You can repeat
+    /// this flag, and combine it with the others.
+    #[arg(long, value_name = "NAME", num_args = 0..=1, default_missing_value = "", conflicts_with = "no_follow")]
+    pub(crate) service: Vec<String>,
     /// Exits when the watched node stops. Without this flag, the command switches to another node
     /// from --addr, or to another node on this host.
     #[arg(long)]
@@ -63,7 +71,7 @@ pub(crate) struct WatchArgs {
 pub(crate) struct ExecArgs {
     /// Runs this command with `sh -c` for each event, one after another. The command gets the event
     /// as JSON on stdin. The variable DUI_EVENT contains the kind of the event. DUI_EVENT_NAME
-    /// contains the name of the member or event, or the key of the entry.
+    /// contains the name of the member, event or service, or the key of the entry.
     #[arg(long, value_name = "COMMAND")]
     pub(crate) exec: Option<String>,
     /// With --exec: runs up to N commands at the same time.

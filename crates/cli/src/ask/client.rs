@@ -1,5 +1,6 @@
 //! Client: connects a command to its node, and reads the input of the command.
 
+use std::env;
 use std::ffi::OsString;
 use std::fmt::Display;
 use std::fs::File;
@@ -26,15 +27,19 @@ use crate::token::{self, Secret};
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
 /// The addresses that a command uses, with the token and the files for TLS.
-struct Target {
+pub(super) struct Target {
     /// The addresses of the nodes. The list is empty if the user has given no address.
-    addresses: Vec<String>,
+    pub(super) addresses: Vec<String>,
     /// The files for TLS.
-    at: Address,
-    token: Option<Secret>,
+    pub(super) at: Address,
+    pub(super) token: Option<Secret>,
+    /// The file that `token` is from.
+    pub(super) token_file: Option<PathBuf>,
+    /// The name of the context that the addresses are from.
+    pub(super) context: Option<String>,
     login: Option<Login>,
     /// The name that a certificate must have, and the digest of its authority.
-    pin: Option<(&'static str, [u8; 16])>,
+    pub(super) pin: Option<(&'static str, [u8; 16])>,
 }
 
 impl Target {
@@ -43,12 +48,15 @@ impl Target {
     fn of(ask: &Ask) -> Result<Self, Failure> {
         let mut addresses = given(&ask.address);
         let name = ask.context.as_deref().filter(|name| !name.is_empty());
-        let context = if addresses.is_empty() || name.is_some() && is_variable(&ask.address) {
+        let has_variable = !addresses.is_empty();
+        let chosen = if addresses.is_empty() || name.is_some() && is_variable(&ask.address) {
             chosen(name)?
         } else {
             None
         };
-        let token = ask.token_file.as_deref().map(token::of_file);
+        let (name, context) = chosen.unzip();
+        let mut token_file = ask.token_file.clone();
+        let token = token_file.as_deref().map(token::of_file);
         let mut token = token.transpose()?;
         let mut at = ask.address.clone();
         let has_token_flag = token.is_some();
@@ -58,27 +66,33 @@ impl Target {
             .map(|it| (MANAGER_NAME, it));
         if let Some(context) = context {
             addresses = context.addr.iter().map(|it| local::client(it)).collect();
-            for (given, kept) in [
-                (&mut at.ca_file, context.ca_file),
-                (&mut at.client_cert, context.client_cert),
-                (&mut at.client_key, context.client_key),
+            for (variable, given, kept) in [
+                ("DUI_CA_FILE", &mut at.ca_file, context.ca_file),
+                ("DUI_CLIENT_CERT", &mut at.client_cert, context.client_cert),
+                ("DUI_CLIENT_KEY", &mut at.client_key, context.client_key),
             ] {
-                if given.as_ref().is_none_or(|path| path.is_empty()) {
+                // The files that came with `DUI_ADDR` yield to the context, as that address does.
+                let yields = has_variable && kept.is_some() && *given == env::var_os(variable);
+                if yields || given.as_ref().is_none_or(|path| path.is_empty()) {
                     *given = kept.map(PathBuf::into_os_string);
                 }
             }
             if let (None, Some(path)) = (&token, context.token_file) {
                 token = Some(token::of_file(&path)?);
+                token_file = Some(path);
             }
         }
         if token.is_none() {
             token = token::of_environment()?;
+            token_file = token::file_of_environment();
         }
         let login = Login::of(ask, token.is_some()).filter(|_| !has_token_flag);
         Ok(Self {
             addresses,
             at,
             token,
+            token_file,
+            context: name,
             login,
             pin,
         })
@@ -88,7 +102,8 @@ impl Target {
         self.token.is_some() || self.login.is_some()
     }
 
-    fn client(mut self) -> Result<Client, Failure> {
+    /// Completes the target with the node of this host and with a login, and makes its client.
+    fn client(&mut self) -> Result<Client, Failure> {
         let is_unset = |path: &Option<OsString>| path.as_ref().is_none_or(|it| it.is_empty());
         if let [address] = &self.addresses[..]
             && self.pin.is_none()
@@ -96,6 +111,7 @@ impl Target {
         {
             if !self.has_secret() && is_unset(&self.at.client_cert) {
                 self.token = Some(home.token().map_err(Failure::failed)?);
+                self.token_file = Some(home.token_file());
             }
             if is_unset(&self.at.ca_file) {
                 (self.addresses, self.pin) = (
@@ -106,11 +122,25 @@ impl Target {
         }
         if let Some(login) = &self.login {
             self.token = Some(login.token(self.anonymous()?)?);
+            self.token_file = None;
         }
         Ok(match &self.token {
             Some(token) => self.anonymous()?.with_token(token)?,
             None => self.anonymous()?,
         })
+    }
+
+    fn client_or_local(&mut self) -> Result<Client, Failure> {
+        if self.addresses.is_empty() {
+            // With a secret, use only the default port. Other ports may belong to other programs,
+            // which must not get it.
+            self.addresses.push(if self.has_secret() {
+                local::usual()
+            } else {
+                local::any()
+            });
+        }
+        self.client()
     }
 
     fn anonymous(&self) -> Result<Client, Failure> {
@@ -131,37 +161,38 @@ impl Target {
 /// Whether the addresses come from the variable `DUI_ADDR`. The caller needs this information
 /// because `--context` overrides the variable, but does not override `--addr`.
 fn is_variable(at: &Address) -> bool {
-    let variable = std::env::var("DUI_ADDR");
+    let variable = env::var("DUI_ADDR");
     variable.is_ok_and(|text| text.split(',').eq(at.addr.iter().map(String::as_str)))
 }
 
 /// Creates a client for the node addresses that the user has specified. The client uses the first
 /// node that answers.
 pub(crate) fn client(ask: &Ask) -> Result<Client, Failure> {
-    let mut target = Target::of(ask)?;
-    if target.addresses.is_empty() {
-        // With a secret, use only the default port. Other ports may belong to other programs, which
-        // must not get it.
-        target.addresses.push(if target.has_secret() {
-            local::usual()
-        } else {
-            local::any()
-        });
-    }
-    target.client()
+    Target::of(ask)?.client_or_local()
 }
 
 /// Creates a client that can switch to another node of the same cluster. The client uses the nodes
 /// that the user has given. If the user has given no address, the client uses the nodes on this
 /// host.
 pub(super) async fn client_of_any(ask: &Ask) -> Result<Client, Failure> {
-    let first = client(ask)?;
-    let target = Target::of(ask)?;
-    let at = target.at.clone();
-    if !target.addresses.is_empty() || target.has_secret() || local::home(first.address()).is_some()
-    {
-        return Ok(first);
+    Ok(reach(ask, true).await?.0)
+}
+
+/// The same, if the client `may_switch`. Also returns how the client reaches the cluster.
+pub(super) async fn reach(ask: &Ask, may_switch: bool) -> Result<(Client, Target), Failure> {
+    let mut target = Target::of(ask)?;
+    let is_given = !target.addresses.is_empty() || target.has_secret();
+    let first = target.client_or_local()?;
+    if is_given || !may_switch || local::home(first.address()).is_some() {
+        return Ok((first, target));
     }
+    // A command that this one starts makes the same search.
+    target.addresses.clear();
+    Ok((with_neighbours(first, &target.at).await?, target))
+}
+
+/// Adds the other nodes of this host that have the same cluster.
+async fn with_neighbours(first: Client, at: &Address) -> Result<Client, Failure> {
     // Ignore the error. If the node does not answer, the caller's next request fails too, and the
     // caller reports that failure.
     let Ok(this) = first.this().await else {
@@ -172,14 +203,14 @@ pub(super) async fn client_of_any(ask: &Ask) -> Result<Client, Failure> {
         if local::home(&address).is_some() {
             continue;
         }
-        let other = client_at(&[&address], &at, None)?.with_timeout(ANSWER_MAX);
+        let other = client_at(&[&address], at, None)?.with_timeout(ANSWER_MAX);
         let other = other.this().await;
         let is_other = |other: SelfInfo| other.run != this.run && other.cluster == this.cluster;
         if other.is_ok_and(is_other) {
             addresses.push(address);
         }
     }
-    client_at(&addresses, &at, None)
+    client_at(&addresses, at, None)
 }
 
 /// Creates a client for exactly one node. It is for commands that change that particular node, such
@@ -211,6 +242,8 @@ pub(crate) fn client_at(
         addresses,
         at: at.clone(),
         token,
+        token_file: None,
+        context: None,
         login: None,
         pin: None,
     }

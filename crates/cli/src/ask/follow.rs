@@ -207,13 +207,13 @@ impl Agreed {
 
 /// Whether the user was already informed that no node answers.
 #[derive(Default)]
-struct Waiting(bool);
+pub(super) struct Waiting(bool);
 
 impl Waiting {
     /// Handles an error of the watch: waits until it is time for another attempt. If the error is
     /// permanent, returns the error without waiting. Also returns the error if the watch has never
     /// started (`begun` is `false`).
-    async fn after(&mut self, error: Error, begun: bool) -> Result<(), Error> {
+    pub(super) async fn after(&mut self, error: Error, begun: bool) -> Result<(), Error> {
         if !begun || !error.may_pass() {
             return Err(error);
         }

@@ -10,8 +10,10 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
+use super::client::reach;
+use super::heritage::Heritage;
 use super::source::{Source, filter};
-use super::told::Told;
+use super::told::Seen;
 use crate::args::WatchArgs;
 use crate::exec::{End, Job};
 use crate::failure::Failure;
@@ -28,13 +30,20 @@ const TOGETHER_MAX: usize = 10_000;
 /// Runs the command for each event, until there are no more events or this process must exit.
 pub(super) async fn run(command: &str, args: &WatchArgs) -> Result<(), Failure> {
     let mut signals = Signals::install(Children::Own)?;
-    let source = tokio::select! {
-        source = Source::open(args) => source?,
+    let opening = async {
+        let (client, target) = reach(&args.ask, !args.no_follow).await?;
+        let heritage = Heritage::of(target, &client).await;
+        Ok::<_, Failure>((Source::open(client, args).await?, heritage))
+    };
+    let (source, heritage) = tokio::select! {
+        opened = opening => opened?,
         () = signals.leave() => return Ok(()),
     };
+    // A script that renders a file must run even if there is nothing yet.
+    let complete = args.initial || !args.service.is_empty();
     let (members, args) = (filter(args).members, &args.handlers);
     let (sender, mut events) = mpsc::channel(QUEUE_MAX);
-    let reading = tokio::spawn(read(source, members, sender));
+    let reading = tokio::spawn(read(source, members, complete, sender));
     let (end, ending) = watch::channel(false);
     let mut waiting = Vec::new();
     let mut due = Instant::now();
@@ -58,7 +67,8 @@ pub(super) async fn run(command: &str, args: &WatchArgs) -> Result<(), Failure> 
                 None => open = false,
             },
             () = sleep_until(due), if may_run => {
-                let job = job(command, &waiting, args.exec_timeout);
+                let mut job = job(command, &waiting, args.exec_timeout);
+                heritage.pass_to(&mut job.command);
                 let what = described(&waiting);
                 waiting.clear();
                 running.spawn(tell_end(job, what, ending.clone()));
@@ -79,31 +89,40 @@ pub(super) async fn run(command: &str, args: &WatchArgs) -> Result<(), Failure> 
 }
 
 /// Forwards events from `source` to the queue, while commands run. `members` is `true` if the user
-/// has selected member events.
-async fn read(mut source: Source, members: bool, events: mpsc::Sender<Told>) -> Result<(), Error> {
-    while let Some(told) = source.next().await? {
-        let is_change = match told.event {
-            WatchEvent::Reset(_) => members,
-            WatchEvent::Complete | WatchEvent::Progress(_) => false,
-            _ => true,
+/// has selected member events, and `complete` if the end of the present state counts as an event.
+async fn read(
+    mut source: Source,
+    members: bool,
+    complete: bool,
+    events: mpsc::Sender<Seen>,
+) -> Result<(), Error> {
+    while let Some(seen) = source.next().await? {
+        let is_change = match &seen {
+            Seen::Instance { .. } => true,
+            Seen::Event(told) => match told.event {
+                WatchEvent::Reset(_) => members,
+                WatchEvent::Complete => complete,
+                WatchEvent::Progress(_) => false,
+                _ => true,
+            },
         };
-        if is_change && events.send(told).await.is_err() {
+        if is_change && events.send(seen).await.is_err() {
             break;
         }
     }
     Ok(())
 }
 
-fn job(command: &str, events: &[Told], time_max: Duration) -> Job {
+fn job(command: &str, events: &[Seen], time_max: Duration) -> Job {
     let mut input = String::new();
     for event in events {
         input.push_str(&event.json().to_string());
         input.push('\n');
     }
     let last = events.last();
-    let kind = last.map_or("", Told::kind).to_owned();
-    let name = last.map_or("", Told::name).to_owned();
-    let replayed = last.is_some_and(|last| last.replayed);
+    let kind = last.map_or("", Seen::kind).to_owned();
+    let name = last.map_or("", Seen::name).to_owned();
+    let replayed = last.is_some_and(Seen::is_replayed);
     Job {
         command: parent::child(["sh", "-c", command]),
         variables: vec![
@@ -117,7 +136,7 @@ fn job(command: &str, events: &[Told], time_max: Duration) -> Job {
     }
 }
 
-fn described(events: &[Told]) -> String {
+fn described(events: &[Seen]) -> String {
     match events {
         [event] => format!("{} {}", event.kind(), event.name()),
         _ => format!("{} events", events.len()),
@@ -143,6 +162,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use dui_client::UserEvent;
 
+    use super::super::told::Told;
     use super::*;
 
     fn event(name: &str) -> Told {
@@ -163,7 +183,7 @@ mod tests {
 
     #[test]
     fn a_command_gets_a_line_for_each_event_and_the_last_one_in_its_environment() {
-        let events = [event("a"), event("b")];
+        let events = [event("a"), event("b")].map(Seen::from);
         let job = job("cat", &events, Duration::from_secs(1));
         let input = String::from_utf8(job.input).unwrap();
         let lines: Vec<serde_json::Value> = input

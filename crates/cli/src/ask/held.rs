@@ -2,12 +2,15 @@
 //! elected leader.
 
 use std::fs::read_to_string;
+use std::future::pending;
 use std::time::Duration;
 
-use dui_client::{HeldLock, Lock, LockOptions};
+use dui_client::{Code, HeldLock, Lock, LockOptions};
 use tokio::time::timeout;
 
-use super::client::client_of_any;
+use super::client::reach;
+use super::cooldown::Cooldown;
+use super::heritage::Heritage;
 use crate::args::{ElectArgs, HoldArgs, LockArgs};
 use crate::failure::Failure;
 use crate::guard;
@@ -20,6 +23,8 @@ use crate::text::Text;
 /// The timeout for releasing a lock. If no node answers, the lock is released when its
 /// lease expires.
 const RELEASE_MAX: Duration = Duration::from_secs(2);
+/// How long the holder of a lock gets to begin its cooldown, before a process that may not wait fails.
+const BEGIN_MAX: Duration = Duration::from_secs(5);
 /// The minimum TTL of a lease. The managers raise a shorter TTL to this value.
 const TTL_MIN: Duration = Duration::from_secs(2);
 
@@ -35,11 +40,47 @@ pub(crate) async fn lock(args: LockArgs) -> Result<u8, Failure> {
     }
     check_command(&hold)?;
     let mut signals = signals(&hold)?;
-    let client = client_of_any(&hold.ask).await?;
+    let (client, target) = reach(&hold.ask, true).await?;
+    let heritage = Heritage::of(target, &client).await;
     let options = options(&hold).slots(args.slots).who(value(&hold));
-    let lock = client.lock_until(&name, &options, signals.leave()).await?;
-    let lock = lock.map_err(|()| stopped(&name))?;
-    let done = meanwhile(&lock, &hold, &mut signals).await;
+    let cooldown = args
+        .cooldown
+        .map(|time| Cooldown::new(&client, &name, time));
+    if let Some(cooldown) = &cooldown
+        && cooldown.is_on().await?
+    {
+        return Ok(0);
+    }
+    // A waiting process gives up when another run begins, since that run may outlast the cooldown.
+    let mut stop = async || {
+        let begins = async {
+            match &cooldown {
+                Some(it) => it.begins().await,
+                None => pending().await,
+            }
+        };
+        tokio::select! {
+            () = signals.leave() => Err(stopped(&name)),
+            () = begins => Ok(0),
+        }
+    };
+    let lock = match client.lock_until(&name, &options, stop()).await {
+        Ok(Ok(lock)) => lock,
+        Ok(Err(done)) => return done,
+        Err(error) if error.is(Code::LockHeld) && cooldown.is_some() => {
+            return timeout(BEGIN_MAX, stop())
+                .await
+                .unwrap_or(Err(error.into()));
+        }
+        Err(error) => return Err(error.into()),
+    };
+    let run = async {
+        match &cooldown {
+            Some(it) if !it.begin(&lock, value(&hold)).await? => Ok(0),
+            _ => meanwhile(&lock, &hold, &heritage, &mut signals).await,
+        }
+    };
+    let done = run.await;
     let _ = timeout(RELEASE_MAX, lock.release()).await;
     done
 }
@@ -50,11 +91,12 @@ pub(crate) async fn elect(args: ElectArgs) -> Result<u8, Failure> {
     let ElectArgs { name, hold } = args;
     check_command(&hold)?;
     let mut signals = signals(&hold)?;
-    let client = client_of_any(&hold.ask).await?;
+    let (client, target) = reach(&hold.ask, true).await?;
+    let heritage = Heritage::of(target, &client).await;
     let (options, value) = (options(&hold), value(&hold));
     let leadership = client.campaign_until(&name, value, &options, signals.leave());
     let leadership = leadership.await?.map_err(|()| stopped(&name))?;
-    let done = meanwhile(&leadership, &hold, &mut signals).await;
+    let done = meanwhile(&leadership, &hold, &heritage, &mut signals).await;
     let _ = timeout(RELEASE_MAX, leadership.resign()).await;
     done
 }
@@ -82,10 +124,16 @@ fn check_command(args: &HoldArgs) -> Result<(), Failure> {
 
 /// Runs the user's command while `lock` is held. If there is no command, prints the fencing token
 /// of the lock, and keeps the lock until this process is stopped.
-async fn meanwhile(lock: &Lock, args: &HoldArgs, signals: &mut Signals) -> Result<u8, Failure> {
+async fn meanwhile(
+    lock: &Lock,
+    args: &HoldArgs,
+    heritage: &Heritage,
+    signals: &mut Signals,
+) -> Result<u8, Failure> {
     if !args.command.is_empty() {
         let task = Task {
             command: &args.command,
+            heritage,
             time_max: args.timeout,
             ttl: args.ttl.max(TTL_MIN),
         };

@@ -9,17 +9,20 @@ use serde::Serialize;
 
 use super::client::client;
 use super::cluster;
+use super::verdict::Verdict;
 use crate::args::StatusArgs;
-use crate::failure::Failure;
+use crate::failure::{FAILED, Failure};
 use crate::screen::Screen;
-use crate::table::{Cell, Layout, Record};
-use crate::text::{Paint, Text};
+use crate::table::{Cell, Record};
+use crate::text::Paint;
 
 /// A status with the health of the cluster, for `--json`.
 #[derive(Serialize)]
 struct WithHealth<'a, T> {
     #[serde(flatten)]
     status: &'a T,
+    #[serde(flatten)]
+    verdict: &'a Verdict,
     conditions: &'a [HealthCondition],
     store: Option<StoreUse>,
     cluster_version: Option<u32>,
@@ -28,9 +31,10 @@ struct WithHealth<'a, T> {
 }
 
 impl<'a, T> WithHealth<'a, T> {
-    fn new(status: &'a T, report: &'a HealthReport) -> Self {
+    fn new(status: &'a T, report: &'a HealthReport, verdict: &'a Verdict) -> Self {
         Self {
             status,
+            verdict,
             conditions: &report.conditions,
             store: report.store,
             cluster_version: report.cluster_version,
@@ -40,48 +44,62 @@ impl<'a, T> WithHealth<'a, T> {
 }
 
 /// Shows the state of a node and of its cluster.
-pub(crate) async fn status(args: StatusArgs) -> Result<(), Failure> {
+pub(crate) async fn status(args: StatusArgs) -> Result<u8, Failure> {
     let client = client(&args.ask)?;
     let screen = Screen::stdout();
     let report = match client.health_report().await {
         // An older node reports no conditions.
-        Err(error) if error.is(Code::UnknownPath) => HealthReport::default(),
-        report => report?,
+        Err(error) if error.is(Code::UnknownPath) => None,
+        report => Some(report?),
+    };
+    let status = client.status().await?;
+    let verdict = Verdict::of(&client, &status, report.as_ref()).await?;
+    let report = report.unwrap_or_default();
+    let code = if args.check && !verdict.is_healthy() {
+        FAILED
+    } else {
+        0
     };
     if args.cluster {
         let cluster = client.cluster().await?;
-        return screen.answer(args.json, &WithHealth::new(&cluster, &report), || {
-            let mut text = cluster::picture(&cluster, screen.layout());
-            let mut record = Record::default();
-            let faults = report.conditions.iter().filter(|it| it.severity != "info");
-            faults.for_each(|it| condition(&mut record, it));
-            text.push(record.render(screen.layout()));
-            text
-        });
+        screen.answer(
+            args.json,
+            &WithHealth::new(&cluster, &report, &verdict),
+            || {
+                let mut text = cluster::picture(&cluster, screen.layout());
+                let mut record = Record::default();
+                let faults = report.conditions.iter().filter(|it| it.severity != "info");
+                faults.for_each(|it| condition(&mut record, it));
+                record.field("verdict", verdict.cell());
+                text.push(record.render(screen.layout()));
+                text
+            },
+        )?;
+        return Ok(code);
     }
-    let status = client.status().await?;
+
     let protection = match client.protection().await {
         Err(error) if error.is(Code::UnknownPath) => None,
         protection => Some(protection?),
     };
     let protection = protection.as_ref();
-    let text = || picture(&status, &report, protection, screen.layout());
+    let text = || {
+        let mut record = fields(&status, &report, protection);
+        record.field("verdict", verdict.cell());
+        record.render(screen.layout())
+    };
     screen.answer(
         args.json,
         &WithHealth {
             protection,
-            ..WithHealth::new(&status, &report)
+            ..WithHealth::new(&status, &report, &verdict)
         },
         text,
-    )
+    )?;
+    Ok(code)
 }
 
-fn picture(
-    status: &NodeStatus,
-    report: &HealthReport,
-    protection: Option<&Protection>,
-    layout: Layout,
-) -> Text {
+fn fields(status: &NodeStatus, report: &HealthReport, protection: Option<&Protection>) -> Record {
     let mut record = Record::default();
     record.field("cluster", status.cluster.as_str());
     record.field("node", status.name.as_str());
@@ -119,7 +137,7 @@ fn picture(
     for found in &report.conditions {
         condition(&mut record, found);
     }
-    record.render(layout)
+    record
 }
 
 fn survives(
@@ -316,7 +334,9 @@ mod tests {
     #[test]
     fn a_status_has_everything_for_a_first_look() {
         assert_eq!(
-            picture(&of_ann(), &HealthReport::default(), None, pipe(80)).as_str(),
+            fields(&of_ann(), &HealthReport::default(), None)
+                .render(pipe(80))
+                .as_str(),
             "cluster    dui\n\
              node       ann\n\
              id         7f3a7f3a7f3a7f3a7f3a7f3a7f3a7f3a\n\
@@ -340,7 +360,7 @@ mod tests {
             .disk
             .iter_mut()
             .for_each(|it| it.free_bytes = Some(0));
-        let text = picture(&status, &HealthReport::default(), None, pipe(80));
+        let text = fields(&status, &HealthReport::default(), None).render(pipe(80));
         let told = "/var/lib/dui, only 0 bytes free: writes can fail\n";
         assert!(text.as_str().ends_with(told), "{text:?}");
     }
@@ -353,7 +373,7 @@ mod tests {
         status.leader.state = LeaderState::Electing;
         status.leader.why = Some("two of three managers are gone".into());
         status.disk = None;
-        let text = picture(&status, &HealthReport::default(), None, pipe(80));
+        let text = fields(&status, &HealthReport::default(), None).render(pipe(80));
         for told in [
             "alive, but not ready",
             "nobody (electing): two of three managers are gone",

@@ -1,9 +1,63 @@
 //! Told: an event that `dui watch` reports, with its id and its `replayed` flag.
 
-use dui_client::WatchEvent;
+use dui_client::{ChangeKind, Instance, WatchEvent};
 use serde_json::{Value, json};
 
-/// An event that `dui watch` reports.
+/// Anything that `dui watch` reports.
+#[derive(Debug)]
+pub(super) enum Seen {
+    Event(Box<Told>),
+    Instance {
+        change: ChangeKind,
+        instance: Box<Instance>,
+        replayed: bool,
+    },
+}
+
+impl From<Told> for Seen {
+    fn from(told: Told) -> Self {
+        Self::Event(Box::new(told))
+    }
+}
+
+impl Seen {
+    pub(super) fn kind(&self) -> &'static str {
+        match self {
+            Self::Event(told) => told.kind(),
+            Self::Instance { .. } => "instance_changed",
+        }
+    }
+
+    pub(super) fn name(&self) -> &str {
+        match self {
+            Self::Event(told) => told.name(),
+            Self::Instance { instance, .. } => &instance.name,
+        }
+    }
+
+    pub(super) fn is_replayed(&self) -> bool {
+        match self {
+            Self::Event(told) => told.replayed,
+            Self::Instance { replayed, .. } => *replayed,
+        }
+    }
+
+    pub(super) fn json(&self) -> Value {
+        match self {
+            Self::Event(told) => told.json(),
+            Self::Instance {
+                change,
+                instance,
+                replayed,
+            } => {
+                let data = json!({"change": change, "instance": instance});
+                object(None, self.kind(), data, *replayed)
+            }
+        }
+    }
+}
+
+/// An event from the stream of a node.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Told {
     pub(super) id: Option<String>,
@@ -71,10 +125,14 @@ impl Told {
             WatchEvent::Progress(revision) | WatchEvent::Compacted(revision) => json!(revision),
             _ => json!({}),
         };
-        let mut object = json!({ "id": self.id, "event": self.kind(), "data": data });
-        if self.replayed {
-            object["replayed"] = true.into();
-        }
-        object
+        object(self.id.as_deref(), self.kind(), data, self.replayed)
     }
+}
+
+fn object(id: Option<&str>, kind: &str, data: Value, replayed: bool) -> Value {
+    let mut object = json!({ "id": id, "event": kind, "data": data });
+    if replayed {
+        object["replayed"] = true.into();
+    }
+    object
 }

@@ -1,13 +1,16 @@
 //! Watch: `dui watch` shows events when they happen.
 
-use dui_client::{Member, UserEvent, View, WatchEvent};
+use dui_client::{ChangeKind, Instance, Member, UserEvent, View, WatchEvent};
 
+use super::client::reach;
 use super::names::Names;
 use super::source::{Source, filter};
+use super::told::Seen;
 use super::{consistent, entries, events, handlers, leader, views};
 use crate::args::WatchArgs;
 use crate::failure::Failure;
 use crate::screen::Screen;
+use crate::service::place;
 use crate::text::Text;
 use crate::time::Clock;
 
@@ -18,18 +21,22 @@ pub(crate) async fn watch(args: WatchArgs) -> Result<(), Failure> {
         return handlers::run(command, &args).await;
     }
     let (members, screen) = (filter(&args).members, Screen::stdout());
-    let mut source = Source::open(&args).await?;
+    let (client, _) = reach(&args.ask, !args.no_follow).await?;
+    let mut source = Source::open(client, &args).await?;
     let mut names = Names::default();
-    while let Some(told) = source.next().await? {
-        learn(&mut names, &told.event);
-        let line = if args.json {
-            Text::json(&told.json())?
-        } else {
-            match &told.event {
-                // A `Reset` lists all members. Do not show them if the user did not select member
-                // events.
-                WatchEvent::Reset(_) if !members => Text::default(),
-                event => for_people(event, &names, &args.times.clock()),
+    while let Some(seen) = source.next().await? {
+        let line = match &seen {
+            _ if args.json => Text::json(&seen.json())?,
+            Seen::Instance {
+                change, instance, ..
+            } => of_instance(*change, instance, &args.times.clock()),
+            Seen::Event(told) => {
+                learn(&mut names, &told.event);
+                match &told.event {
+                    // A `Reset` lists all members, which the user may not have asked for.
+                    WatchEvent::Reset(_) if !members => Text::default(),
+                    event => for_people(event, &names, &args.times.clock()),
+                }
             }
         };
         screen.print(&line)?;
@@ -92,6 +99,15 @@ fn for_people(event: &WatchEvent, names: &Names, clock: &Clock) -> Text {
         WatchEvent::Leaving => Text::line("the watched node is leaving; it sends no more changes"),
         _ => Text::default(),
     }
+}
+
+fn of_instance(change: ChangeKind, it: &Instance, clock: &Clock) -> Text {
+    let (what, why) = match change {
+        ChangeKind::Put => (it.status.as_str(), it.why.as_deref().unwrap_or_default()),
+        _ => ("removed", ""),
+    };
+    let (now, place) = (clock.present(), place(&it.address, it.port));
+    Text::line(format!("{now}  {what:<9}  {}  {place}  {}  {why}", it.name, it.node).trim_end())
 }
 
 fn user_event(event: &UserEvent, clock: &Clock) -> Text {

@@ -79,9 +79,25 @@ pub(crate) fn context(command: ContextCommand) -> Result<(), Failure> {
             .values()
             .all(|it| it.token_file.as_ref() != Some(&file))
     {
+        _ = fs::remove_file(ca_beside(&file));
         _ = fs::remove_file(file);
     }
     Ok(screen.print(&Text::line(told))?)
+}
+
+/// The file with the authority of a context that has only its digest. Programs other than dui need
+/// it. `client` must be of that context.
+pub(crate) async fn ca_file(name: &str, client: &Client) -> Option<PathBuf> {
+    let (_, context) = chosen(Some(name)).ok()??;
+    let file = ca_beside(&context.token_file?);
+    if !file.exists() {
+        save(&file, client.protection().await.ok()?.ca?.as_bytes()).ok()?;
+    }
+    Some(file)
+}
+
+fn ca_beside(token_file: &Path) -> PathBuf {
+    token_file.with_extension("pem")
 }
 
 /// The names of all contexts. The list is empty if the contexts file cannot be used.

@@ -50,7 +50,7 @@ pub(super) struct Contexts {
 ///
 /// # Errors
 /// If there is no such context, or if the file cannot be used.
-pub(crate) fn chosen(name: Option<&str>) -> Result<Option<Context>, Failure> {
+pub(crate) fn chosen(name: Option<&str>) -> Result<Option<(String, Context)>, Failure> {
     let contexts = match place() {
         Some(path) => Contexts::load(&path)?,
         None => Contexts::default(),
@@ -59,7 +59,9 @@ pub(crate) fn chosen(name: Option<&str>) -> Result<Option<Context>, Failure> {
         return Ok(None);
     };
     let found = contexts.contexts.get(name).cloned();
-    found.map(Some).ok_or_else(|| unknown(name))
+    found
+        .map(|it| Some((name.into(), it)))
+        .ok_or_else(|| unknown(name))
 }
 
 pub(super) fn unknown(name: &str) -> Failure {

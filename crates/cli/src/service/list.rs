@@ -78,7 +78,7 @@ fn table(instances: &[Instance], layout: Layout) -> Text {
 }
 
 /// `HOST:PORT`.
-pub(super) fn place(host: &str, port: u16) -> String {
+pub(crate) fn place(host: &str, port: u16) -> String {
     match host.contains(':') {
         true => format!("[{host}]:{port}"),
         false => format!("{host}:{port}"),

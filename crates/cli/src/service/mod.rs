@@ -14,7 +14,7 @@ use crate::failure::Failure;
 use crate::screen::Screen;
 use crate::text::Text;
 pub(crate) use check::run_command;
-pub(crate) use list::services;
+pub(crate) use list::{place, services};
 
 /// Returns the exit code.
 pub(crate) async fn service(command: ServiceCommand) -> Result<u8, Failure> {

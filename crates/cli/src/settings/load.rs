@@ -44,6 +44,14 @@ impl Flags {
         Self(self.0, way)
     }
 
+    pub(crate) fn names(&self) -> impl Iterator<Item = &'static str> {
+        self.0.keys().copied()
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(String::as_str)
+    }
+
     /// Adds a flag, unless the user has given it.
     pub(crate) fn or(mut self, name: &'static str, value: &str) -> Self {
         self.0.entry(name).or_insert_with(|| value.into());

@@ -11,6 +11,7 @@ mod bench;
 mod browsing;
 mod cluster;
 mod completing;
+mod composing;
 mod config;
 mod confirming;
 mod consistent;

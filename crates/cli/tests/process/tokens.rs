@@ -225,3 +225,27 @@ fn a_node_whose_token_file_is_wrong_from_the_start_serves_nobody_until_it_is_men
     let asked = ask(&ann, &tokens.path("ann"), &["members"]);
     assert!(asked.status.success(), "{}", stderr(&asked));
 }
+
+#[test]
+fn a_command_under_another_has_its_node_and_its_token() {
+    let (cluster, tokens) = (Cluster::new("heritage"), Tokens::new());
+    tokens.write(&[&tokens.make("write", "job")]);
+    let ann = cluster.start("ann", &["--token-file", &tokens.list()]);
+    let put = r#"'cd / && "$BIN" put a "${DUI_TOKEN:+secret}" --consistent && "$BIN" get a --consistent'"#;
+    for (start, passed) in [
+        ("lock a $AT --token-file job -- sh -c", ""),
+        ("elect b $AT --token-file job -- sh -c", ""),
+        ("lock a $AT --token-file <(cat job) -- sh -c", "secret"),
+    ] {
+        let mut shell = std::process::Command::new("bash");
+        shell
+            .args(["-c", &format!("\"$BIN\" {start} {put}")])
+            .current_dir(tokens.path(""));
+        shell
+            .env("BIN", env!("CARGO_BIN_EXE_dui"))
+            .env("DUI_TOKEN", "another");
+        let done = output(shell.env("AT", format!("--addr={}", ann.field("client"))));
+        assert!(done.status.success(), "{start}: {}", stderr(&done));
+        assert_eq!(stdout(&done).rsplit('\n').next(), Some(passed));
+    }
+}

@@ -106,9 +106,13 @@ impl Home {
         })
     }
 
-    /// Refuses a file of another user than the node's, which could else name any.
+    pub fn token_file(&self) -> PathBuf { self.dir.join(TOKEN_FILE) }
+
+pub fn ca_file(&self) -> PathBuf { self.dir.join(CA_FILE) }
+
+/// Refuses a file of another user than the node's, which could else name any.
     pub fn token(&self) -> Result<Secret, String> {
-        let path = self.dir.join(TOKEN_FILE);
+        let path = self.token_file();
         let read = File::open(&path).and_then(|file| match file.metadata()?.uid() == self.user {
             true => text_file::read(file, BYTES_MAX),
             false => Err(io::Error::other(

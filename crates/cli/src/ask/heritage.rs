@@ -1,0 +1,71 @@
+//! Heritage: the variables with which a user's command reaches the same cluster with the same rights.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::path::{Path, PathBuf, absolute};
+
+use dui_api::trust::MANAGER_NAME;
+use dui_client::Client;
+use tokio::process::Command;
+
+use super::client::Target;
+use crate::{context, local};
+
+/// Variables to set. One without a value is removed.
+pub(crate) struct Heritage(Vec<(&'static str, Option<OsString>)>);
+
+impl Heritage {
+    pub(super) async fn of(target: Target, client: &Client) -> Self {
+        // Only a context has the digest of an authority, so the command needs that context.
+        let context = target
+            .context
+            .filter(|_| target.pin.is_some_and(|(name, _)| name == MANAGER_NAME));
+        let ca_file = match (&context, target.pin) {
+            (Some(name), _) => context::ca_file(name, client).await,
+            (None, Some(_)) => local::home(client.address())
+                .map(|it| it.ca_file())
+                .filter(|it| File::open(it).is_ok()),
+            (None, None) => target.at.ca_file.map(PathBuf::from),
+        };
+        let addresses = Some(target.addresses.join(",")).filter(|it| !it.is_empty());
+        let mut variables = vec![
+            ("DUI_ADDR", addresses.map(OsString::from)),
+            ("DUI_CONTEXT", context.map(OsString::from)),
+            ("DUI_CA_FILE", ca_file.and_then(whole)),
+            ("DUI_CLIENT_CERT", target.at.client_cert.and_then(whole)),
+            ("DUI_CLIENT_KEY", target.at.client_key.and_then(whole)),
+        ];
+        if let Some(token) = target.token {
+            // A path is better than the secret, which a dump of the environment would show.
+            let file = target
+                .token_file
+                .filter(|it| is_lasting(it))
+                .and_then(whole);
+            variables.push(("DUI_TOKEN", file.is_none().then(|| token.trim().into())));
+            variables.push(("DUI_TOKEN_FILE", file));
+        }
+        Self(variables)
+    }
+
+    pub(crate) fn pass_to(&self, command: &mut Command) {
+        for (name, value) in &self.0 {
+            match value {
+                Some(value) => command.env(name, value),
+                None => command.env_remove(name),
+            };
+        }
+    }
+}
+
+/// The command may change its directory.
+fn whole(path: impl AsRef<Path>) -> Option<OsString> {
+    absolute(path).ok().map(PathBuf::into_os_string)
+}
+
+/// Whether another process can read the same there.
+fn is_lasting(path: &Path) -> bool {
+    path.is_file()
+        && !["/dev/stdin", "/dev/fd", "/proc"]
+            .iter()
+            .any(|it| path.starts_with(it))
+}
