@@ -338,6 +338,9 @@ pub(crate) struct InitArgs {
     /// on. Without it, all hosts must join again.
     #[arg(long, value_name = "FILE", requires = "restore")]
     pub(crate) secrets: Option<PathBuf>,
+    /// With --restore: leaves out the shared entries of the backup.
+    #[arg(long, requires = "restore")]
+    pub(crate) no_shared: bool,
     /// Hands the node to dui.service of the Debian package, with these flags, and ends. Needs root.
     #[arg(long, conflicts_with_all = ["config", "print_config", "data-dir"])]
     pub(crate) systemd: bool,
@@ -646,6 +649,9 @@ pub(crate) struct RestoreArgs {
     /// --cluster, so it never meets the original.
     #[arg(long)]
     pub(crate) rename: bool,
+    /// Leaves out the shared entries of the backup.
+    #[arg(long)]
+    pub(crate) no_shared: bool,
     /// Prints JSON, in the form of the HTTP API.
     #[arg(long)]
     pub(crate) json: bool,

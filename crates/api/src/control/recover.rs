@@ -325,7 +325,15 @@ pub(crate) async fn restore(
     let revision_before = backup.state.revision();
     backup.state = backup.state.having_reached(least);
     let limit = TIMEOUT + Duration::from_secs(bytes / STORED_BYTES);
-    let cluster = within(limit, app.handle().restore_with(backup, shared)).await?;
+    // Neither the limit nor a client that hangs up may leave it half done.
+    let node = app.handle().clone();
+    let restoring = tokio::spawn(async move { node.restore_with(backup, shared).await });
+    let restored = async {
+        restoring
+            .await
+            .map_err(|gone| NotDone::new("stopped", gone.to_string()))?
+    };
+    let cluster = within(limit, restored).await?;
     Ok(Json(RecoveredCluster {
         revision_before,
         ..recovered_cluster(&cluster)

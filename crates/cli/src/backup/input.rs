@@ -5,9 +5,12 @@ use std::io::{self, Cursor, Read};
 use std::path::Path;
 use std::time::SystemTime;
 
+use dui::backup::Title;
 use dui_etcd::{SnapshotContent, SnapshotFile, is_snapshot};
-use dui_node::consensus::backup::is_backup;
+use dui_node::consensus::backup::{Backup, Loading, is_backup};
+use dui_node::core::Entry;
 
+use super::progress::show;
 use crate::bar::Bar;
 use crate::failure::Failure;
 
@@ -67,6 +70,34 @@ pub(super) fn open(path: &Path) -> Result<Input, Failure> {
     bar.clear();
     let content = content.map_err(|bad| Failure::failed(format!("{name}: {bad}")))?;
     Ok(Input::Snapshot(Box::new(content), written))
+}
+
+/// Reads a whole backup, with its shared entries if its format has them.
+pub(super) fn load(
+    mut file: impl Read,
+    path: &Path,
+) -> Result<(Backup, Option<Vec<Entry>>), Failure> {
+    let name = path.display();
+    let (mut loading, mut title, mut bar) = (Loading::default(), Title::default(), Bar::new());
+    let mut buffer = vec![0; 256 << 10];
+    let read = loop {
+        match file.read(&mut buffer) {
+            Ok(0) => {
+                break loading
+                    .finish_with_shared()
+                    .map_err(|bad| format!("{name}: {bad}"));
+            }
+            Ok(bytes) => {
+                loading.read(&buffer[..bytes]);
+                title.read(&buffer[..bytes]);
+                show(&title, &mut bar, "reading");
+            }
+            Err(error) => break Err(format!("cannot read {name}: {error}")),
+        }
+    };
+    bar.clear();
+    let (backup, shared) = read.map_err(Failure::failed)?;
+    Ok((backup, title.has_shared().then_some(shared)))
 }
 
 /// Says what a file is that cannot be restored, and what to do.

@@ -38,7 +38,7 @@ struct Restored {
 /// Runs `dui restore`.
 pub(crate) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let client = client_of_one(&args.ask)?;
-    let file = open(&args.file, &client).await?;
+    let file = open(&args.file, args.no_shared, &client).await?;
     let progress = Arc::new(Mutex::new((Title::default(), Bar::new())));
     let file = Watched(file, progress.clone());
     let cluster = match args.rename {
@@ -72,8 +72,15 @@ pub(crate) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
 }
 
 /// For `dui init --restore`.
-pub(crate) async fn restore_at(client: &Client, file: &Path) -> Result<(), Failure> {
-    match client.restore_above(open(file, client).await?, None).await {
+pub(crate) async fn restore_at(
+    client: &Client,
+    file: &Path,
+    no_shared: bool,
+) -> Result<(), Failure> {
+    match client
+        .restore_above(open(file, no_shared, client).await?, None)
+        .await
+    {
         // An earlier start was killed just after its restore.
         Err(error) if error.is(Code::HasCluster) => Ok(()),
         Err(error) if error.to_string().contains("--rename") => Err(Failure::config(
@@ -83,8 +90,13 @@ pub(crate) async fn restore_at(client: &Client, file: &Path) -> Result<(), Failu
     }
 }
 
-async fn open(file: &Path, client: &Client) -> Result<Box<dyn Read + Send>, Failure> {
+async fn open(
+    file: &Path,
+    no_shared: bool,
+    client: &Client,
+) -> Result<Box<dyn Read + Send>, Failure> {
     Ok(match input::open(file)? {
+        Input::Backup(read) if no_shared => Box::new(Pieces::of(input::load(read, file)?.0)),
         Input::Backup(file) => file,
         Input::Snapshot(content, written) => {
             for caveat in input::caveats(&content) {
@@ -115,10 +127,7 @@ async fn as_backup(
             .as_millis() as u64,
         state: State::of_entries(content.store),
     };
-    // The first piece takes seconds for a large store, so it is made before the request begins.
-    let mut rest = Box::new(backup.pieces());
-    let piece = Cursor::new(rest.next().unwrap_or_default());
-    Ok(Pieces { piece, rest })
+    Ok(Pieces::of(backup))
 }
 
 async fn entries_revision(client: &Client) -> Option<u64> {
@@ -150,6 +159,15 @@ impl Restored {
 struct Pieces {
     piece: Cursor<Vec<u8>>,
     rest: Box<dyn Iterator<Item = Vec<u8>> + Send>,
+}
+
+impl Pieces {
+    /// The first piece takes seconds for a large store, so it is made before the request begins.
+    fn of(backup: Backup) -> Self {
+        let mut rest = Box::new(backup.pieces());
+        let piece = Cursor::new(rest.next().unwrap_or_default());
+        Self { piece, rest }
+    }
 }
 
 impl Read for Pieces {

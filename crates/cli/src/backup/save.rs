@@ -1,13 +1,12 @@
 //! Save: `dui backup` writes the data of a cluster to a file, or checks such a file.
 
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
 
 use dui::backup::Title;
 use dui::files::access::create;
 use dui::files::save::Draft;
 use dui_client::{Client, rfc3339};
-use dui_node::consensus::backup::Loading;
 use dui_node::kv::Store;
 
 use super::input::{self, Input};
@@ -111,7 +110,7 @@ async fn save(client: &Client, path: &Path) -> Result<Text, Failure> {
 /// Reads a file as a restore would, without a node. Returns what it holds.
 fn verify(path: &Path) -> Result<Text, Failure> {
     let name = path.display();
-    let mut file = match input::open(path)? {
+    let file = match input::open(path)? {
         Input::Backup(file) => file,
         Input::Snapshot(content, _) => {
             let state = if content.has_hash {
@@ -125,37 +124,18 @@ fn verify(path: &Path) -> Result<Text, Failure> {
             return Ok(text);
         }
     };
-    let (mut loading, mut title, mut bar) = (Loading::default(), Title::default(), Bar::new());
-    let mut buffer = vec![0; 256 << 10];
-    let read = loop {
-        match file.read(&mut buffer) {
-            Ok(0) => {
-                break loading
-                    .finish_with_shared()
-                    .map_err(|bad| format!("{name}: {bad}"));
-            }
-            Ok(bytes) => {
-                loading.read(&buffer[..bytes]);
-                title.read(&buffer[..bytes]);
-                show(&title, &mut bar, "reading");
-            }
-            Err(error) => break Err(format!("cannot read {name}: {error}")),
-        }
-    };
-    bar.clear();
-    let (backup, shared) = read.map_err(Failure::failed)?;
+    let (backup, shared) = input::load(file, path)?;
     let (cluster, made) = (backup.name, rfc3339(backup.made_ms));
     let mut text = Text::line(format!(
         "{name} is a whole backup of cluster {cluster}, from {made}"
     ));
     text.push(holding(backup.state.kv()));
-    let values = shared
-        .iter()
-        .filter(|it| it.is_live(backup.made_ms))
-        .count();
-    text.push(Text::line(match title.has_shared() {
-        true => format!("and {values} shared entries"),
-        false => "and no shared entries, since a manager ran release 0.2.0 or older".into(),
+    text.push(Text::line(match shared {
+        Some(all) => format!(
+            "and {} shared entries",
+            all.iter().filter(|it| it.is_live(backup.made_ms)).count()
+        ),
+        None => "and no shared entries, since a manager ran release 0.2.0 or older".into(),
     }));
     Ok(text)
 }

@@ -33,13 +33,23 @@ use crate::{ask, backup, stderr};
 const FILE_BYTES_MAX: u64 = 64 << 10;
 const PAUSE: Duration = Duration::from_millis(100);
 
+/// What `--restore` begins with.
+struct Saved {
+    file: PathBuf,
+    no_shared: bool,
+}
+
 pub(crate) async fn init(args: InitArgs) -> Result<u8, Failure> {
     let way = if args.restore.is_some() {
         Way::Restore(args.secrets)
     } else {
         Way::Init
     };
-    let then: Then = Box::new(move |at| welcome(at, args.restore, args.systemd).boxed_local());
+    let backup = args.restore.map(|file| Saved {
+        file,
+        no_shared: args.no_shared,
+    });
+    let then: Then = Box::new(move |at| welcome(at, backup, args.systemd).boxed_local());
     match args.systemd {
         true => then(systemd::hand_over(args.run.flags, way, "manager").await?)
             .await
@@ -140,7 +150,7 @@ fn hide(typed: &str, ticket: &Ticket) -> io::Result<std::convert::Infallible> {
 /// Restores the backup, and prints the lines for other hosts. A restart prints no secret.
 async fn welcome(
     mut at: SocketAddr,
-    backup: Option<PathBuf>,
+    backup: Option<Saved>,
     is_service: bool,
 ) -> Result<(), Failure> {
     if !at.ip().is_loopback() {
@@ -155,11 +165,7 @@ async fn welcome(
         .map_err(|error| Failure::failed(error.to_string()))?
 }
 
-async fn greet(
-    at: SocketAddr,
-    mut backup: Option<PathBuf>,
-    is_service: bool,
-) -> Result<(), Failure> {
+async fn greet(at: SocketAddr, mut backup: Option<Saved>, is_service: bool) -> Result<(), Failure> {
     let client = ask::client_at(&[at.to_string()], &Address::default(), None)?;
     // The same line restarts the node, also if the file is gone by then.
     if backup
@@ -168,8 +174,8 @@ async fn greet(
     {
         stderr::write("dui: this data directory is restored already, so the backup is not read\n");
     }
-    if let Some(file) = &backup {
-        backup::restore_at(&client, file).await?;
+    if let Some(it) = &backup {
+        backup::restore_at(&client, &it.file, it.no_shared).await?;
     }
     let printed = loop {
         match lines(&client, backup.is_some(), is_service).await {

@@ -133,6 +133,8 @@ fn shared_entries_that_do_not_fit_refuse_the_whole_restore() {
     for absent in [&["get", "a"][..], &["get", "b"], &["leader"]] {
         assert_eq!(bo.ask(absent).status.code(), Some(1));
     }
+    assert!(bo.ask(&["restore", file, "--no-shared"]).status.success());
+    assert_eq!(stdout(&bo.ask(&["get", "c", "--consistent"])), "1");
 }
 
 #[test]

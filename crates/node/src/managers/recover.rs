@@ -7,7 +7,7 @@
 use std::mem;
 use std::time::Duration;
 
-use dui_core::Entry;
+use dui_core::{Entry, Member, MemberState, Role};
 use dui_disk::{Directory, Disk};
 use dui_kv::Store;
 use dui_managers::backup::Backup;
@@ -109,12 +109,7 @@ impl Handle {
         // They come first, because a restore cannot be repeated once the cluster exists. But they
         // must not get into a cluster that is going to refuse this backup.
         let is_ours = self.this().await.is_ok_and(|it| it.cluster == backup.name);
-        if is_ours
-            && self
-                .leader()
-                .await
-                .is_ok_and(|it| it.state != LeaderState::Led)
-        {
+        if is_ours && self.is_only_manager().await {
             self.merge_shared(mem::take(&mut shared)).await?;
         }
         let order = Order::Restore(Box::new(backup));
@@ -198,6 +193,20 @@ impl Handle {
             Some(Reply::Response(Response::Refused { code, why })) => Err(NotDone { code, why }),
             _ => Err(stopped()),
         }
+    }
+
+    /// Whether this node has looked for its peers, and none of them can lead.
+    async fn is_only_manager(&self) -> bool {
+        let runs = |it: &&Member| {
+            it.role == Role::Manager
+                && matches!(it.state, MemberState::Alive | MemberState::Suspect)
+        };
+        self.has_entries_of_peers().await.is_ok_and(|has| has)
+            && self.is_learning_members().await.is_ok_and(|learns| !learns)
+            && self
+                .members()
+                .await
+                .is_ok_and(|all| all.iter().filter(runs).count() == 1)
     }
 
     /// Refuses consistent entries of this size if the new cluster would be full from its start.

@@ -1,7 +1,7 @@
 //! Saved shared entries: copies them for a backup, and merges them back at a restore.
 //!
 //! A restored entry keeps its version. So what a surviving node has written or deleted since the
-//! backup wins, and a second merge changes nothing.
+//! backup wins, as long as it remembers the deletion. A second merge changes nothing.
 
 use std::time::Duration;
 
@@ -98,6 +98,8 @@ impl Handle {
 fn refused(why: &str) -> NotDone {
     NotDone::new(
         "bad_backup",
-        format!("the shared entries of this file are refused, because {why}"),
+        format!(
+            "the shared entries of this file are refused, because {why}. Or leave them out with --no-shared"
+        ),
     )
 }
