@@ -46,7 +46,7 @@ pub(crate) struct WatchArgs {
         value_parser = number::<u64, 1, { i64::MAX }>
     )]
     pub(crate) rev: Option<u64>,
-    /// With --consistent: begins with the present entries. --exec also runs when they are complete,
+    /// With --consistent: begins with the present entries. --exec runs once for all of them,
     /// even if there are none.
     #[arg(long, requires = "consistent", conflicts_with_all = ["rev", "no_follow"])]
     pub(crate) initial: bool,

@@ -84,7 +84,15 @@ impl<'a> Cooldown<'a> {
             else {
                 return Ok(true);
             };
-            // If the mark was written after all, it goes, so that another host can run the command.
+            // If only the answer was lost, the other hosts have given up already.
+            if self
+                .client
+                .lease(&lease)
+                .await
+                .is_ok_and(|it| it.key_count > 0)
+            {
+                return Ok(true);
+            }
             let _ = timeout(REVOKE_MAX, self.client.revoke_lease(&lease)).await;
             if !error.is(Code::ConditionFailed) {
                 return Err(error.into());

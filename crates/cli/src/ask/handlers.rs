@@ -42,26 +42,29 @@ pub(super) async fn run(command: &str, args: &WatchArgs) -> Result<(), Failure> 
     // A script that renders a file must run even if there is nothing yet.
     let complete = args.initial || !args.service.is_empty();
     let (members, args) = (filter(args).members, &args.handlers);
-    let (sender, mut events) = mpsc::channel(QUEUE_MAX);
+    let (sender, mut events) = mpsc::channel::<Seen>(QUEUE_MAX);
     let reading = tokio::spawn(read(source, members, complete, sender));
     let (end, ending) = watch::channel(false);
     let mut waiting = Vec::new();
     let mut due = Instant::now();
     let mut running = JoinSet::new();
-    let most = if args.window.is_zero() {
-        1
-    } else {
-        TOGETHER_MAX
-    };
-    let mut open = true;
+    // One run gets the whole present state.
+    let (mut open, mut gathers) = (true, complete);
     while open || !waiting.is_empty() || !running.is_empty() {
-        let may_run = !waiting.is_empty() && running.len() < args.parallel;
+        let most = if args.window.is_zero() && !gathers {
+            1
+        } else {
+            TOGETHER_MAX
+        };
+        let may_run = waiting.len() >= if gathers && open { most } else { 1 };
+        let may_run = may_run && running.len() < args.parallel;
         tokio::select! {
             event = events.recv(), if open && waiting.len() < most => match event {
                 Some(event) => {
                     if waiting.is_empty() {
                         due = Instant::now() + args.window;
                     }
+                    gathers &= event.kind() != "complete";
                     waiting.push(event);
                 }
                 None => open = false,

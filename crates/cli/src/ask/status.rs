@@ -53,7 +53,7 @@ pub(crate) async fn status(args: StatusArgs) -> Result<u8, Failure> {
         report => Some(report?),
     };
     let status = client.status().await?;
-    let verdict = Verdict::of(&client, &status, report.as_ref()).await?;
+    let verdict = Verdict::of(&client, &status, report.as_ref()).await;
     let report = report.unwrap_or_default();
     let code = if args.check && !verdict.is_healthy() {
         FAILED

@@ -1,6 +1,6 @@
 //! Verdict: whether the cluster is healthy, by the rules of the dashboard's overview.
 
-use dui_client::{Client, Error, HealthReport, LeaderState, MemberState, NodeStatus, Part};
+use dui_client::{Client, HealthReport, LeaderState, MemberState, NodeStatus, Part};
 use serde::Serialize;
 
 use crate::table::Cell;
@@ -18,7 +18,7 @@ impl Verdict {
         client: &Client,
         status: &NodeStatus,
         report: Option<&HealthReport>,
-    ) -> Result<Self, Error> {
+    ) -> Self {
         let conditions = report.map_or(&[][..], |it| &it.conditions);
         let has = |names: [&str; 2]| {
             conditions
@@ -35,7 +35,11 @@ impl Verdict {
         }
         // A condition may name the failed voters already.
         let named = match has(["voter_down", "no_quorum"]) {
-            true => client.managers().await?.managers,
+            true => client
+                .managers()
+                .await
+                .map(|it| it.managers)
+                .unwrap_or_default(),
             false => Vec::new(),
         };
         let named = named
@@ -51,7 +55,7 @@ impl Verdict {
         } else {
             report.map_or("unknown", |_| "healthy")
         };
-        Ok(Self { verdict, problems })
+        Self { verdict, problems }
     }
 
     pub(super) fn is_healthy(&self) -> bool {

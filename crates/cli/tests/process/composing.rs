@@ -138,7 +138,7 @@ fn a_file_follows_entries_and_instances_from_the_start() {
         )
     };
     ask("put app/limit 80 --consistent");
-    let render = r#"cat >>events; { "$BIN" get app/limit --consistent; "$BIN" services web | grep -c :81; } >file"#;
+    let render = r#"printf $DUI_EVENT_COUNT >>counts; cat >>events; { "$BIN" get app/limit --consistent; "$BIN" services web | grep -c :81; } >file"#;
     let mut watch = dui();
     watch.args([
         "watch",
@@ -173,6 +173,7 @@ fn a_file_follows_entries_and_instances_from_the_start() {
     shows("900", 5);
     watch.kill().unwrap();
     watch.wait().unwrap();
+    assert_eq!(read("counts"), "2111");
     let events = read("events");
     let events = events
         .lines()
