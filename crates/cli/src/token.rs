@@ -26,23 +26,28 @@ const TOKEN_BYTES: usize = 32;
 /// # Errors
 /// If `DUI_TOKEN_FILE` points to a file that cannot be read.
 pub(crate) fn of_environment() -> Result<Option<Secret>, Failure> {
+    Ok(of_variables(variable)?.map(|(token, _)| token))
+}
+
+/// The same for the variables that `variable` returns, with the file that the token is from.
+pub(crate) fn of_variables(
+    variable: fn(&str) -> Option<OsString>,
+) -> Result<Option<(Secret, Option<PathBuf>)>, Failure> {
     if let Some(token) = variable("DUI_TOKEN") {
-        return Ok(Some(Secret::new(token.to_string_lossy().into_owned())));
+        return Ok(Some((
+            Secret::new(token.to_string_lossy().into_owned()),
+            None,
+        )));
     }
-    match variable("DUI_TOKEN_FILE") {
-        Some(path) => read(Path::new(&path)).map_err(Failure::usage),
-        None => Ok(None),
-    }
+    let Some(path) = variable("DUI_TOKEN_FILE").map(PathBuf::from) else {
+        return Ok(None);
+    };
+    Ok(read(&path)
+        .map_err(Failure::usage)?
+        .map(|token| (token, Some(path))))
 }
 
-/// The file that [`of_environment`] reads, if it reads one.
-pub(crate) fn file_of_environment() -> Option<PathBuf> {
-    variable("DUI_TOKEN_FILE")
-        .filter(|_| variable("DUI_TOKEN").is_none())
-        .map(PathBuf::from)
-}
-
-fn variable(name: &str) -> Option<OsString> {
+pub(crate) fn variable(name: &str) -> Option<OsString> {
     std::env::var_os(name).filter(|value| !value.is_empty())
 }
 

@@ -55,7 +55,7 @@ pub(crate) struct Address {
 }
 
 /// The address of a node, and the token for it.
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(crate) struct Ask {
     #[command(flatten)]
     pub(crate) address: Address,

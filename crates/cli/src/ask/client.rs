@@ -15,6 +15,7 @@ use dui_api::{BadTls, Tls};
 use dui_client::{Client, SelfInfo};
 use zeroize::Zeroizing;
 
+use super::heritage;
 use super::login::Login;
 use crate::args::{Address, Ask};
 use crate::context::chosen;
@@ -37,6 +38,8 @@ pub(super) struct Target {
     pub(super) token_file: Option<PathBuf>,
     /// The name of the context that the addresses are from.
     pub(super) context: Option<String>,
+    /// Whether a flag or a context has chosen the addresses.
+    pub(super) is_redirected: bool,
     login: Option<Login>,
     /// The name that a certificate must have, and the digest of its authority.
     pub(super) pin: Option<(&'static str, [u8; 16])>,
@@ -46,14 +49,21 @@ impl Target {
     /// Decides which nodes a command uses. An address from `--addr` has priority over a context. A
     /// flag for a token or for TLS has priority over the same setting in the context.
     fn of(ask: &Ask) -> Result<Self, Failure> {
+        let is_heir = heritage::applies_to(ask);
+        let ask = &if is_heir {
+            ask.clone()
+        } else {
+            heritage::renounced(ask.clone())
+        };
         let mut addresses = given(&ask.address);
         let name = ask.context.as_deref().filter(|name| !name.is_empty());
-        let has_variable = !addresses.is_empty();
+
         let chosen = if addresses.is_empty() || name.is_some() && is_variable(&ask.address) {
             chosen(name)?
         } else {
             None
         };
+        let is_redirected = chosen.is_some() || !addresses.is_empty() && !is_variable(&ask.address);
         let (name, context) = chosen.unzip();
         let mut token_file = ask.token_file.clone();
         let token = token_file.as_deref().map(token::of_file);
@@ -66,14 +76,12 @@ impl Target {
             .map(|it| (MANAGER_NAME, it));
         if let Some(context) = context {
             addresses = context.addr.iter().map(|it| local::client(it)).collect();
-            for (variable, given, kept) in [
-                ("DUI_CA_FILE", &mut at.ca_file, context.ca_file),
-                ("DUI_CLIENT_CERT", &mut at.client_cert, context.client_cert),
-                ("DUI_CLIENT_KEY", &mut at.client_key, context.client_key),
+            for (given, kept) in [
+                (&mut at.ca_file, context.ca_file),
+                (&mut at.client_cert, context.client_cert),
+                (&mut at.client_key, context.client_key),
             ] {
-                // The files that came with `DUI_ADDR` yield to the context, as that address does.
-                let yields = has_variable && kept.is_some() && *given == env::var_os(variable);
-                if yields || given.as_ref().is_none_or(|path| path.is_empty()) {
+                if given.as_ref().is_none_or(|path| path.is_empty()) {
                     *given = kept.map(PathBuf::into_os_string);
                 }
             }
@@ -82,17 +90,22 @@ impl Target {
                 token_file = Some(path);
             }
         }
-        if token.is_none() {
-            token = token::of_environment()?;
-            token_file = token::file_of_environment();
+        let mut found = match token {
+            Some(token) => Some((token, token_file)),
+            None => token::of_variables(heritage::own)?,
+        };
+        let login = Login::of(ask, found.is_some()).filter(|_| !has_token_flag);
+        if is_heir && found.is_none() && login.is_none() {
+            found = token::of_variables(heritage::inherited)?;
         }
-        let login = Login::of(ask, token.is_some()).filter(|_| !has_token_flag);
+        let (token, token_file) = found.unzip();
         Ok(Self {
             addresses,
             at,
             token,
-            token_file,
+            token_file: token_file.flatten(),
             context: name,
+            is_redirected,
             login,
             pin,
         })
@@ -111,7 +124,7 @@ impl Target {
         {
             if !self.has_secret() && is_unset(&self.at.client_cert) {
                 self.token = Some(home.token().map_err(Failure::failed)?);
-                self.token_file = Some(home.token_file());
+                self.token_file = home.own_token_file();
             }
             if is_unset(&self.at.ca_file) {
                 (self.addresses, self.pin) = (
@@ -216,7 +229,15 @@ async fn with_neighbours(first: Client, at: &Address) -> Result<Client, Failure>
 /// Creates a client for exactly one node. It is for commands that change that particular node, such
 /// as `dui leave`.
 pub(crate) fn client_of_one(ask: &Ask) -> Result<Client, Failure> {
-    let mut target = Target::of(ask)?;
+    let mut ask = ask.clone();
+    // The list of an outer command does not say which node is meant.
+    if ask.address.addr.len() > 1
+        && is_variable(&ask.address)
+        && heritage::inherited("DUI_ADDR").is_some()
+    {
+        ask.address.addr.clear();
+    }
+    let mut target = Target::of(&ask)?;
     if target.addresses.len() > 1 {
         return Err(Failure::usage(format!(
             "this command is for one node, and {} addresses are set: pass --addr with the one that \
@@ -244,6 +265,7 @@ pub(crate) fn client_at(
         token,
         token_file: None,
         context: None,
+        is_redirected: true,
         login: None,
         pin: None,
     }

@@ -249,3 +249,42 @@ fn a_command_under_another_has_its_node_and_its_token() {
         assert_eq!(stdout(&done).rsplit('\n').next(), Some(passed));
     }
 }
+
+#[test]
+fn an_inherited_token_goes_to_no_other_address_and_yields_to_the_users_own() {
+    let (cluster, tokens) = (Cluster::new("heir"), Tokens::new());
+    tokens.write(&[&tokens.make("write", "job"), &tokens.make("read", "reader")]);
+    let [ann, bo] =
+        ["ann", "bo"].map(|name| cluster.start(name, &["--token-file", &tokens.list()]));
+    for (outside, inside, is_allowed) in [
+        ("", "$BIN put a 1", true),
+        ("", "$BIN lock b -- $BIN put a 1", true),
+        ("", "$BIN put a 1 --addr $BO", false),
+        ("", "DUI_ADDR=$BO $BIN put a 1", false),
+        ("", "DUI_TOKEN_FILE=reader $BIN put a 1", false),
+        ("reader", "$BIN put a 1", false),
+        ("job", "cd /; $BIN put a 1 --addr $BO", true),
+    ] {
+        let mut lock = dui();
+        lock.args([
+            "lock",
+            "a",
+            "--token-file",
+            "job",
+            "--",
+            "sh",
+            "-c",
+            &format!("{inside} || exit 9"),
+        ]);
+        lock.env("BIN", env!("CARGO_BIN_EXE_dui"))
+            .env("BO", bo.field("client"));
+        lock.env("DUI_ADDR", ann.field("client"))
+            .env("DUI_TOKEN_FILE", outside);
+        let done = output(lock.current_dir(tokens.path("")));
+        assert_eq!(
+            done.status.code(),
+            Some(if is_allowed { 0 } else { 9 }),
+            "{inside}: {done:?}"
+        );
+    }
+}

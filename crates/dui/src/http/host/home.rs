@@ -106,13 +106,18 @@ impl Home {
         })
     }
 
-    pub fn token_file(&self) -> PathBuf { self.dir.join(TOKEN_FILE) }
+    /// `None` if the node has another user, who could make it a link to any file.
+    pub fn own_token_file(&self) -> Option<PathBuf> {
+        (self.user == geteuid().as_raw()).then(|| self.dir.join(TOKEN_FILE))
+    }
 
-pub fn ca_file(&self) -> PathBuf { self.dir.join(CA_FILE) }
+    pub fn ca_file(&self) -> PathBuf {
+        self.dir.join(CA_FILE)
+    }
 
-/// Refuses a file of another user than the node's, which could else name any.
+    /// Refuses a file of another user than the node's, which could else name any.
     pub fn token(&self) -> Result<Secret, String> {
-        let path = self.token_file();
+        let path = self.dir.join(TOKEN_FILE);
         let read = File::open(&path).and_then(|file| match file.metadata()?.uid() == self.user {
             true => text_file::read(file, BYTES_MAX),
             false => Err(io::Error::other(
