@@ -11,7 +11,7 @@
 #   make bench  the benchmarks, about 35 minutes; BENCH=members runs one, BENCH=list names them
 #   make results  put the results of the latest runs into bench/results and the documents
 #   make fuzz   throw bytes at the codec, the peer, HTTP, DNS, secrets and their files, log records and etcd's snapshots, FUZZ_SECONDS each (60)
-#   make dist   all packages, in target/dist; make tarball, make deb and make image build one
+#   make dist   all packages, in target/dist; make tarball, make deb and make image build one; ARCH=aarch64 for ARM
 #   make install  the release binary into ~/.cargo/bin
 #   make docs-site  the documents as a site, in target/docs-site
 
@@ -22,8 +22,10 @@ SHELL := /bin/bash
 	mistakes loopback beside-heavy beside-stories copies copies-ui ui lint harness checker compat soak bench results
 
 FUZZ_SECONDS ?= 60
-# This machine has the processor x86_64 or aarch64. The binary is built for it.
-STATIC_TARGET := $(shell uname -m)-unknown-linux-gnu
+# The processor of the static binary and of the packages: x86_64 or aarch64.
+MACHINE := $(shell uname -m)
+ARCH := $(MACHINE)
+STATIC_TARGET := $(ARCH)-unknown-linux-gnu
 # RUSTFLAGS replaces the flags of .cargo/config.toml, so the flag for entropy is here too.
 # Without the directory of this user's crates, two machines build the same binary.
 CRATES := $(or $(CARGO_HOME),$(HOME)/.cargo)/registry/src
@@ -36,7 +38,7 @@ run:
 		--config 'target."cfg(unix)".rustflags=["-Copt-level=0"]' -- up
 
 install:
-	@RUSTFLAGS='$(STATIC_FLAGS)' cargo install --locked --path crates/cli --target $(STATIC_TARGET)
+	@RUSTFLAGS='$(STATIC_FLAGS)' cargo install --locked --path crates/cli --target $(MACHINE)-unknown-linux-gnu
 
 # Needs neither root nor Docker.
 check: fmt deny clippy
@@ -213,12 +215,12 @@ tools:
 	@xtask/tools
 
 static:
-	@RUSTFLAGS='$(STATIC_FLAGS)' cargo build --release --target $(STATIC_TARGET) -p dui-cli
+	@cross=$$(xtask/cross '$(ARCH)'); \
+	RUSTFLAGS='$(STATIC_FLAGS)'" $$cross" cargo build --release --target $(STATIC_TARGET) -p dui-cli
 
 PACKED = $${CARGO_TARGET_DIR:-target}/$(STATIC_TARGET)/release/dui
 dist: tools static
-	@rm -rf "$${CARGO_TARGET_DIR:-target}/dist"
-	@xtask/dist "$(PACKED)" tarball deb image chart wheel sbom
+	@xtask/dist "$(PACKED)" prune tarball deb image chart wheel sbom
 
 tarball deb image image-files: static
 	@xtask/dist "$(PACKED)" $@

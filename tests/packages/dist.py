@@ -7,7 +7,10 @@ import subprocess
 from tests.harness import lab, verdict
 from tests.packages import user
 
-ENDINGS = [f"{os.uname().machine}.tar.gz", ".deb", ".image.tar.gz", ".tgz", ".whl", ".cdx.json"]
+ARCH = os.uname().machine
+# The names of Debian and Docker.
+ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
+ENDINGS = [f"{ARCH}.tar.gz", f"{ARCHITECTURES[ARCH]}.deb", f"{ARCH}.image.tar.gz", ".tgz", ".whl", f"{ARCH}.cdx.json"]
 SHARED = [
     "man/man1/dui.1.gz",
     "man/man1/dui-lock.1.gz",
@@ -35,7 +38,7 @@ def main(show):
     version = user.succeed(binary, "--version").strip()
     contained = subprocess.getoutput("docker run --rm --pull=never --network=none dui --version")
     show.must(contained == version, f"the binary runs in the image, which has no libraries: {contained}")
-    [bill] = dist.glob("*.cdx.json")
+    [bill] = dist.glob(f"*{ARCH}.cdx.json")
     names = {one["name"] for one in json.loads(bill.read_text())["components"]}
     sample = names & {"openraft", "glibc", "syn", "proptest"}
     show.must(sample == {"openraft", "glibc"}, f"the SBOM has {len(names)} libraries, without those of macros or tests")
