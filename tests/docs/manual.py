@@ -13,8 +13,9 @@ from tests.harness import story
 
 # The pages that the messages, alerts, help texts and deploy files of a release name.
 RELEASED = {REPO / f"docs/{name}.md" for name in (
-    "clients", "config", "doctor", "errors", "health", "metrics", "protocol", "security", "services", "sizing", "tuning",
-    "operating/compose", "operating/kubernetes", "operating/leader", "operating/swarm", "operating/systemd")}
+    "clients", "config", "doctor", "errors", "health", "metrics", "protocol", "security", "services", "sizing",
+    "tuning", "operating/compose", "operating/kubernetes", "operating/leader", "operating/swarm", "operating/systemd",
+)}
 
 
 def setUpModule() -> None:
