@@ -10,6 +10,7 @@ class Restores(Story):
     def save(self, manager: joined.Node) -> None:
         self.backup, self.secrets = self.stage.dir / "backup", self.stage.dir / "secrets"
         self.town.dui(manager.host, "put", "kept", "yes", "--consistent")
+        self.town.dui(manager.host, "put", "shared", "too", "--ack", "all")
         self.town.dui(manager.host, "backup", "--secrets", self.secrets)
         self.town.dui(manager.host, "backup", self.backup)
 
@@ -20,6 +21,8 @@ class Restores(Story):
         manager = self.town.run(host, "init", "--restore", self.backup, *flags)
         self.assertEqual(len(manager.tickets()), 2)
         self.assertEqual(self.town.dui(host, "get", "kept", "--consistent").strip(), "yes")
+        # Without the secrets, no worker can have brought it back.
+        self.assertEqual(self.town.dui(host, "get", "shared").strip(), "too")
         return manager
 
     def test_with_the_secrets_workers_and_tokens_go_on_at_another_address(self) -> None:

@@ -4,6 +4,7 @@
 """
 
 import re
+import shlex
 import shutil
 import ssl
 import unittest
@@ -22,6 +23,7 @@ with dui.Client(*sys.argv[2:], token=os.environ["DUI_TOKEN"], ca_file=os.environ
         client.put("failover/python", str(count), ack=2)
         time.sleep(0.05)
 """
+PYTHON_HEIR = "import dui, sys; dui.Client.from_env().put(sys.argv[1], 'yes')"
 COMMAND_WRITER = 'for n in $(seq 6000); do "$0" put failover/command $n --consistent || exit; sleep 0.1; done'
 
 
@@ -92,6 +94,27 @@ class Hosts(Story):
         for command in ("invite",), ("token", "list"), ("expel", manager.name):
             self.fails("on a manager", worker.host, *command)
         self.fails("only managers", worker.host, "backup", "--secrets", self.stage.dir / "secrets")
+
+    def test_a_wrapped_command_reaches_the_same_cluster_with_the_same_rights(self) -> None:
+        (manager,) = self.begin(workers=0)
+        town = self.town
+        made = town.attempt(manager.host, "token", "create", "--role", "write", "--name", "jobs", "--prefix", "job")
+        town.dui(self.laptop, "context", "add", "prod", joined.TICKET.findall(made.stdout + made.stderr)[0])
+        town.dui(self.laptop, "context", "use")
+        dui = shlex.quote(str(self.stage.binary))
+        python = shlex.join(map(str, [*lab.python_client(), "-c", PYTHON_HEIR]))
+        wrappers = {"lock": ["job", "--", "sh", "-c"], "elect": ["job", "--", "sh", "-c"],
+                    "watch": ["--consistent", "job.none/", "--initial", "--exec"]}
+        for host, flags, role in (manager.host, [], "admin"), (self.laptop, ["--context", "prod"], "write"):
+            for wrapper, words in wrappers.items():
+                with self.subTest(wrapper=wrapper, role=role):
+                    key = f"job.{wrapper}.{role}"
+                    script = f"({dui} put {key}/dui yes; {python} {key}/python; {dui} rights) 2>&1; echo finished"
+                    _, out = self.background(host, town.argv(host, wrapper, *flags, *words, script))
+                    town.until(f"the end of {out}", lambda out=out: "finished" in out.read_text())
+                    self.assertRegex(out.read_text(), f"role +{role}")
+                    self.assertEqual(town.dui(manager.host, "list", key, "--keys-only").split(),
+                                     [f"{key}/dui", f"{key}/python"], out.read_text())
 
     def test_a_worker_is_expelled_under_load_while_a_node_is_down_and_the_leader_is_killed(self) -> None:
         *managers, down, stolen = self.begin(3, 2)
