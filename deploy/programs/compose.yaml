@@ -28,15 +28,15 @@ x-program: &program
   stop_grace_period: 30s
 
 services:
-  # A job that runs at fixed times. If another container already runs it, this container skips it.
+  # A job at every full minute. One container runs it, and the others skip it.
   nightly:
     <<: *program
     command:
       - sh
       - -c
       - |
-        while sleep 60; do
-          dui lock nightly --wait 0s -- sh -c 'echo "a job with token $$DUI_TOKEN_REVISION"' || true
+        while sleep $$((60 - $$(date +%s) % 60)); do
+          dui lock nightly --cooldown 30s -- sh -c 'echo "a job with token $$DUI_TOKEN_REVISION"' || true
         done
   # Only one of these workers runs. The others wait. If it stops, the next one starts.
   worker:

@@ -9,9 +9,9 @@
 # Put your own commands after the two dashes. docs/locks.md explains
 # the commands of dui.
 
-# A job that runs at fixed times. If another pod already runs it, this pod skips
-# it. The other pod can also belong to another CronJob, or a user can have
-# started it.
+# A job that runs at fixed times. If another pod began it within the last hour,
+# this pod skips it. The other pod can also belong to another CronJob, or a user
+# can have started it.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -20,6 +20,8 @@ spec:
   schedule: "0 3 * * *"
   jobTemplate:
     spec:
+      # A failed run counts. A second pod would be skipped, succeed, and hide the failure.
+      backoffLimit: 0
       template:
         spec:
           restartPolicy: Never
@@ -32,8 +34,8 @@ spec:
                 - dui
                 - lock
                 - nightly
-                - --wait
-                - 0s
+                - --cooldown
+                - 1h
                 - --
                 - sh
                 - -c

@@ -70,6 +70,17 @@ def take_over(show, what, containers, runs, end):
     return other
 
 
+def once_a_minute(show: verdict.Show, containers: list[str]) -> None:
+    def minutes() -> list[str]:
+        lines = [line for one in containers for line in docker("logs", "--timestamps", one).splitlines()]
+        return [line[:len("2026-01-01T03:00")] for line in lines if JOB.search(line)]
+
+    # By the second minute, both containers have had their turn in the first.
+    net.wait_for("Compose: the job runs in two minutes", lambda: len(set(minutes())) > 1, JOB_S + 60)
+    runs = minutes()
+    show.must(len(runs) == len(set(runs)), f"Compose, nightly: {len(containers)} containers ran it at {sorted(runs)}")
+
+
 def with_compose(show):
     cluster = Project(show)
     cluster.create_secrets("programs")
@@ -89,12 +100,12 @@ def with_compose(show):
     try:
         town = cluster.up(0)
         town.wait("all managers know the leader", lambda: cluster_led(town.containers))
-        net.sh(*compose, "up", "--detach", "--no-build", "--scale", "worker=2", "--scale", "web=2")
+        net.sh(*compose, "up", "--detach", "--no-build", "--scale", "worker=2", "--scale", "web=2",
+               "--scale", "nightly=2")
         take_over(show, "Compose, worker, kill", containers("worker"), lambda one: "working" in docker("logs", one),
                   lambda one: docker("kill", one))
         take_over(show, "Compose, web, stop", containers("web"), serves, lambda one: docker("stop", one))
-        job = net.wait_for("Compose: the job runs", lambda: JOB.search(docker("logs", *containers("nightly"))), JOB_S)
-        show.say(f"     Compose, nightly: {job[0]}")
+        once_a_minute(show, containers("nightly"))
     finally:
         subprocess.run([*map(str, compose), "down", "--timeout", "1"], capture_output=True)
         cluster.end()
@@ -136,10 +147,13 @@ def with_kubernetes(show, cluster):
     take_over(show, "Kubernetes, worker", pods("worker"), works, delete)
     cluster.sh("kubectl create job --from cronjob/nightly now")
     show.say(f"     Kubernetes, nightly: {JOB.search(cluster.until('kubectl logs job/now', JOB.search))[0]}")
+    cluster.sh("kubectl create job --from cronjob/nightly again")
+    cluster.until("kubectl get job again --output jsonpath={.status.succeeded}", lambda count: count == "1")
+    show.must(not JOB.search(cluster.sh("kubectl logs job/again")), "Kubernetes, nightly: a second job is skipped")
 
 
 if __name__ == "__main__":
     verdict.run("programs", main, namespace=False, limits=[
         "with Compose and with Kubernetes, one of two containers runs the worker, and one serves the port",
-        f"after its end, the other one does within {NEXT_S} s; the job runs with a token",
+        f"after its end, the other one does within {NEXT_S} s; the job runs once, with a token",
     ])
