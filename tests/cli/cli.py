@@ -47,18 +47,19 @@ DIFFERENCES_MAX = 40
 # These go on until they are ended. So they are typed only in a pipe, also with --json.
 LASTING = [
     "watch", "watch --shared config/", "watch --consistent jobs/ --rev 1", "members --watch", "leader --watch",
-    "views --watch", "events --watch",
+    "views --watch", "events --watch", "watch --consistent jobs/ --service web --initial",
 ]
 # These are typed in every way. First come those that change nothing.
 TYPED = [
-    "status", "status --cluster", "members", "members -o wide", "members -o name --role manager", "leader", "managers",
+    "status", "status --cluster", "status --cluster --check",
+    "members", "members -o wide", "members -o name --role manager", "leader", "managers",
     "views", "why bo", "events", "events deploy", "list", "list config/ --limit 1", "get config/site",
     "timeline", "endpoints", "list config/ --keys-only", "list --consistent --separator /", "list --contains SITE",
     "list config/ --count", "history jobs/7",
     "get --prefix config/", "export", "query load cpu --tag rack=a1", "keys", "rights", "doctor", "health",
     "health --ready", "run --print-config", "sim --nodes 10",
     "bench --mix put --clients 1 --keys 5 --requests 50 --warm-up 0s",
-    "context list", "man",
+    "context list", "man", "list dui/ --count",
     "put config/limit ten", "put config/limit ten --ack all --ttl 5d", "event deploy v3", "import entries.jsonl",
     "delete config/limit", "delete --prefix jobs/", "put jobs/9 ann --consistent", "get jobs/9 --consistent",
     "list --consistent", "txn take.txt", "delete jobs/9 --consistent", "locks", "locks nightly", "elections",
@@ -69,6 +70,11 @@ TYPED = [
     "token generate --role read --name grafana", "context add lab --addr 127.0.0.1:7777", "context use lab",
     "context list", "context remove lab", "leader move bo", "managers demote cy", "managers promote cy",
     "token create --role write --name shop --prefix shop/ --ttl 90d", "token list", "token revoke shop", "invite list",
+]
+# These are typed only in a pipe.
+PLAIN = [
+    "run -h", "backup --verify managers.backup", "lock monthly --cooldown 1h -- echo first",
+    "lock monthly --cooldown 1h -- echo second",
 ]
 # What must be there before such a command, each time.
 BEFORE = {
@@ -108,6 +114,8 @@ WRONG = [
     "join dui1.cut", "join --join-token-file missing.token", "invite", "invite --uses 0", "invite revoke 2a",
     "expel bo", "token create --role read --name local", "token revoke missing", "tls ca", "context add lab dui1.cut",
     "backup --secrets dui.secrets", "members --user ann --password-file missing.password",
+    "lock weekly --cooldown 1h", "lock weekly --cooldown 1 -- true", "watch --initial",
+    "watch --consistent jobs/ --initial --rev 1", "watch --service web --no-follow", "doctor --context missing",
 ]
 # These work only once, and end the part of cy, whose port is the third from 7777 on.
 ONCE = ["compact 2", "tls self-signed --name dui.example", "leave --wait --addr 127.0.0.1:7779", "forget cy"]
@@ -134,7 +142,7 @@ def main(show):
     show.must(pages and not missing, f"{len(pages) - len(missing)} of {len(pages)} commands are typed"
               + lab.listed(missing))
     pages["dui"] = []
-    for ways, all_typed in (PIPES, LASTING), (tuple(WAYS), TYPED), ((), [*WRONG, *nonsense, *ONCE]):
+    for ways, all_typed in (PIPES, LASTING), (tuple(WAYS), TYPED), ((), [*PLAIN, *WRONG, *nonsense, *ONCE]):
         show.say(f"     {len(all_typed)} commands, each in {max(1, len(ways))} ways")
         for typed in all_typed:
             printed = in_ways(show, typed, ways, known) if ways else shown(*type_in(show, typed), known)
