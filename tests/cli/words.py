@@ -220,7 +220,8 @@ def seats(stage):
     cluster.wait("three vote", lambda: votes() == 3, 20)
     for command, part in (("demote", "standby"), ("promote", "voter")):
         code, text = said(stage, "managers", command, "cy", "--json", "--addr", f"http://{nodes[1].client}")
-        told = json.loads(text)["part"] if code == 0 else text
+        # A notice on stderr can follow.
+        told = json.loads(text.splitlines()[0])["part"] if code == 0 else text
         stage.must(told == part, f"{command}: {told}")
     cluster.read()
     steps = [line["step"] for node in nodes for line in node.events("managers_changed")]
