@@ -70,7 +70,10 @@ pub(crate) async fn status(args: StatusArgs) -> Result<u8, Failure> {
                 let mut record = Record::default();
                 let faults = report.conditions.iter().filter(|it| it.severity != "info");
                 faults.for_each(|it| condition(&mut record, it));
-                record.field("verdict", verdict.cell());
+                // Scripts count the rows.
+                if args.check || screen.is_a_terminal() {
+                    record.field("verdict", verdict.cell());
+                }
                 text.push(record.render(screen.layout()));
                 text
             },

@@ -94,7 +94,9 @@ fn the_verdict_is_an_exit_code_only_on_request() {
             .success()
             .then_some(())
     });
-    assert!(stdout(&ann.ask(&["status", "--cluster"])).ends_with("the cluster is healthy\n"));
+    assert!(
+        stdout(&ann.ask(&["status", "--cluster", "--check"])).ends_with("the cluster is healthy\n")
+    );
     bo.signal(nix::sys::signal::Signal::SIGKILL);
     ann.sees("bo", "failed");
     assert!(ann.ask(&["status"]).status.success());
