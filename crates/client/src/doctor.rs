@@ -22,7 +22,7 @@ pub struct Diagnosis {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Finding {
-    /// The stable code for this kind of problem; see docs/doctor.md.
+    /// The stable code for this kind of problem; see docs/health.md.
     #[cfg_attr(feature = "openapi", schema(example = "udp_blocked"))]
     pub code: String,
     /// What the problem is about: a peer, a port or a name.

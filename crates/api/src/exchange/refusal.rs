@@ -77,7 +77,7 @@ impl Refusal {
             ),
             (
                 Code::WrongToken,
-                "the managers do not know this token: use one of \"dui token create\", add its line to their token file, or log in again",
+                "the managers do not know this token: use one of \"dui token create\", add its line to their token file, or log in again. On a worker, commands need --token-file for this, even as root",
             ),
             (
                 Code::RoleTooLow,

@@ -37,6 +37,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 struct Saved {
     file: PathBuf,
     no_shared: bool,
+    has_secrets: bool,
 }
 
 pub(crate) async fn init(args: InitArgs) -> Result<u8, Failure> {
@@ -46,6 +47,7 @@ pub(crate) async fn init(args: InitArgs) -> Result<u8, Failure> {
         Way::Init
     };
     let backup = args.restore.map(|file| Saved {
+        has_secrets: matches!(way, Way::Restore(Some(_))),
         file,
         no_shared: args.no_shared,
     });
@@ -178,7 +180,7 @@ async fn greet(at: SocketAddr, mut backup: Option<Saved>, is_service: bool) -> R
         backup::restore_at(&client, &it.file, it.no_shared).await?;
     }
     let printed = loop {
-        match lines(&client, backup.is_some(), is_service).await {
+        match lines(&client, backup.as_ref(), is_service).await {
             Ok(text) => break Screen::stdout().print(&text).map_err(|it| it.to_string()),
             Err(error) if error.may_pass() && !is_service => sleep(PAUSE).await,
             Err(error) => break Err(error.to_string()),
@@ -191,9 +193,9 @@ async fn greet(at: SocketAddr, mut backup: Option<Saved>, is_service: bool) -> R
     Ok(())
 }
 
-async fn lines(client: &Client, is_restored: bool, is_service: bool) -> Result<Text, Error> {
+async fn lines(client: &Client, restored: Option<&Saved>, is_service: bool) -> Result<Text, Error> {
     let made = client.invitations().await?;
-    if !is_restored && made.invitations.len() as u64 + made.ended >= 2 {
+    if restored.is_none() && made.invitations.len() as u64 + made.ended >= 2 {
         return Ok(Text::line(
             "This cluster exists already. \"dui invite\" prints a line for a new host.",
         ));
@@ -213,12 +215,17 @@ async fn lines(client: &Client, is_restored: bool, is_service: bool) -> Result<T
         "To add a worker:",
         &line("worker").await?,
         "Both lines are secrets, and last 24 hours. \"dui invite\" prints new ones.",
-        "No backup has the secrets of the cluster. Keep a copy away from the managers:",
-        "    dui backup --secrets dui.secrets",
     ];
     let mut text: Text = lines.into_iter().map(Text::line).collect();
-    if is_restored {
+    if restored.is_none_or(|it| !it.has_secrets) {
+        text.push(Text::line(
+            "No backup has the secrets of the cluster. Keep a copy away from the managers:",
+        ));
+        text.push(Text::line("    dui backup --secrets dui.secrets"));
+    }
+    if restored.is_some() {
         let notes = [
+            "The backup is restored. It has no services: repeat \"dui service register\" on lost hosts.",
             "The tokens are those of the backup: see \"dui token list\", and revoke again what you had",
             "revoked since. If a worker does not return by itself, run the line for workers there.",
         ];

@@ -18,7 +18,7 @@ use tokio::process::Child;
 use tokio::time::{sleep, timeout};
 
 use super::list::place;
-use crate::args::ServiceRunArgs;
+use crate::args::{Ask, ServiceRunArgs};
 use crate::ask::client_of_one;
 use crate::exec::{End, Group};
 use crate::failure::Failure;
@@ -81,7 +81,7 @@ async fn serve(
     // Each branch drops the others, and with them the instance.
     let refusal = tokio::select! {
         ended = child.wait() => return Ok(End::from(ended.map_err(failed)?).code()),
-        Err(refusal) = keep_listed(client, registration, &was_listed) => Some(refusal),
+        Err(refusal) = keep_listed(client.clone(), &args.instance.ask, registration, &was_listed) => Some(refusal),
         () = signals.leave() => None,
     };
     if was_listed.get() {
@@ -98,13 +98,14 @@ async fn serve(
 /// Ends only if the node refuses the first registration. Once the command has served, nothing that
 /// happens to the node stops it.
 async fn keep_listed(
-    client: &Client,
+    mut client: Client,
+    ask: &Ask,
     registration: &Registration,
     was_listed: &Cell<bool>,
 ) -> Result<Infallible, Error> {
     let (mut told, mut first_refusal) = (String::new(), None);
     loop {
-        let error = match hold(client, registration, was_listed).await {
+        let error = match hold(&client, registration, was_listed).await {
             Ok(()) => {
                 told.clear();
                 None
@@ -119,6 +120,13 @@ async fn keep_listed(
                 if !may_pass {
                     return Err(error);
                 }
+            }
+            // The token file may have changed, or the host has joined anew.
+            if error.is(Code::WrongToken)
+                || error.is(Code::NoToken)
+                || matches!(error, Error::Untrusted { .. })
+            {
+                client = client_of_one(ask).unwrap_or(client);
             }
             let text = format!("cannot register, and keeps trying: {error}");
             if text != told {

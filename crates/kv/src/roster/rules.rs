@@ -286,7 +286,7 @@ impl Roster {
         let known = self.host(&said.id);
         let mut host = match known.or(visit.standing.as_ref().map(|it| &it.host)) {
             Some(host) => host.clone(),
-            None => self.admit(visit, world.now_ms, patch)?,
+            None => self.admit(visit, world, patch)?,
         };
         if let Some(standing) = &visit.standing {
             self.catch_up(standing, patch);
@@ -324,8 +324,8 @@ impl Roster {
         Ok(())
     }
 
-    fn admit(&self, visit: &Visit, now_ms: u64, patch: &mut Patch) -> Result<Host, Refused> {
-        let said = &visit.host;
+    fn admit(&self, visit: &Visit, world: &World, patch: &mut Patch) -> Result<Host, Refused> {
+        let (said, now_ms) = (&visit.host, world.now_ms);
         let refused = |flaw| {
             let why =
                 format!("the invitation {flaw}: run \"dui invite\" on a manager for a new line");
@@ -341,7 +341,14 @@ impl Roster {
             ..Invitation::clone(invitation)
         });
         let mut name = said.name.clone();
-        if visit.may_rename && self.hosts().any(|it| it.name == name) {
+        // A host that has lost its disk keeps its name.
+        let is_replaced = |it: &Host| {
+            it.ip == said.ip
+                && it.is_manager == invitation.is_manager
+                && !it.node.is_empty()
+                && !(world.is_live)(&it.node)
+        };
+        if visit.may_rename && self.hosts().any(|it| it.name == name && !is_replaced(it)) {
             name.truncate(name.floor_char_boundary(STEM_BYTES_MAX));
             name = format!("{name}-{:.6}", said.id);
         }

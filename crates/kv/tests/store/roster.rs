@@ -333,3 +333,44 @@ fn new_secrets_end_all_hosts_and_the_tokens_of_administrators() {
             .eq(["write"])
     );
 }
+
+#[test]
+fn a_new_host_keeps_its_name_only_in_the_place_of_a_lost_one() {
+    let mut leader = Leader::founded();
+    leader
+        .joins(
+            Host {
+                node: "lost".into(),
+                ..host("ann")
+            },
+            "any",
+        )
+        .unwrap();
+    for (ip, is_live, name) in [
+        ("ann", false, "ann"),
+        ("ann", true, "ann-new"),
+        ("other", false, "ann-new"),
+    ] {
+        let host = Host {
+            id: "new".into(),
+            ip: ip.into(),
+            invitation: "any".into(),
+            ..host("ann")
+        };
+        let visit = Visit {
+            authority: "ours".into(),
+            host,
+            may_rename: true,
+            ..Visit::default()
+        };
+        let world = World {
+            now_ms: 0,
+            is_live: &|_| is_live,
+        };
+        let patch = leader
+            .store
+            .roster()
+            .decide(&Edit::Visit(visit.into()), &world);
+        assert_eq!(patch.unwrap().unwrap().hosts[0].name, name);
+    }
+}
