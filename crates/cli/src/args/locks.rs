@@ -20,7 +20,7 @@ pub(crate) struct LockArgs {
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = number::<u32, 1, 100>)]
     pub(crate) slots: u32,
     /// Skips the command, quietly and with exit code 0, if a run with --cooldown and this name began
-    /// within this time on the cluster's clock. A failed run counts too.
+    /// within this time on the cluster's clock. A failed run counts too. Pass the same time everywhere.
     #[arg(long, value_name = "DURATION", requires = "command", value_parser = duration)]
     pub(crate) cooldown: Option<Duration>,
     #[command(flatten)]

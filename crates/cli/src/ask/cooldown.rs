@@ -95,7 +95,9 @@ impl<'a> Cooldown<'a> {
             }
             let _ = timeout(REVOKE_MAX, self.client.revoke_lease(&lease)).await;
             if !error.is(Code::ConditionFailed) {
-                return Err(error.into());
+                let mut failure = Failure::from(error);
+                failure.text += "\nthe command was not started, but its cooldown may have begun: if no other host has run it, run it without --cooldown";
+                return Err(failure);
             }
         }
     }
