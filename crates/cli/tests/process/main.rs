@@ -35,6 +35,7 @@ mod naming;
 mod on_leader;
 mod openssl;
 mod outliving;
+mod plumbing;
 mod ports;
 mod querying;
 mod recovering;
