@@ -134,9 +134,10 @@ network: binary
 	@python3 -m tests.services.stories
 	@python3 -m tests.services.key_stories
 
-# The dashboard in Chromium.
+# The dashboard in Chromium, behind nginx, and in Firefox.
 ui: binary
 	@python3 -m tests.ui.stories
+	@python3 -m tests.ui.anywhere
 
 # Managers with the files of a release, with damaged files, and with copies of their files.
 copies: binary
@@ -180,6 +181,7 @@ python: binary
 
 # Every command of the README and the pages in docs.
 pages: binary
+	@python3 -m tests.docs.manual
 	@python3 -m tests.docs.commands
 
 # A static binary of the profile of tests. A release build would take longer than the

@@ -3,7 +3,7 @@
 import contextlib
 import shutil
 import site
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from tests.harness import lab, nodes
@@ -28,9 +28,11 @@ def chromium() -> Iterator["Browser"]:
 
 
 class Tab:
-    """A page in a profile of its own. It records its errors and its requests."""
+    """A page in a profile of its own. It records its errors and its requests. `url` says where a node is."""
 
-    def __init__(self, browser: "Browser", **options: Any) -> None:
+    def __init__(self, browser: "Browser", url: Callable[[nodes.Node], str] = lambda node: f"http://{node.client}",
+                 **options: Any) -> None:
+        self.url = url
         options.setdefault("viewport", {"width": 1360, "height": 860})
         self.context = browser.new_context(**options)
         self.context.set_default_timeout(PATIENCE_MS)
@@ -42,7 +44,7 @@ class Tab:
         self.page.on("request", lambda it: self.urls.append(it.url))
 
     def open(self, node: nodes.Node, view: str = "") -> "Page":
-        self.page.goto(f"http://{node.client}/ui/#/{view}")
+        self.page.goto(f"{self.url(node)}/ui/#/{view}")
         return self.page
 
     def faults(self) -> list[str]:

@@ -3,8 +3,10 @@
     python3 -m tests.ui.stories [TEST…]
 """
 
+import atexit
 import base64
 import json
+import pathlib
 import re
 import shutil
 import signal
@@ -13,6 +15,7 @@ import unittest
 import urllib.parse
 
 from tests.harness import browser, lab, net, nodes, story
+from tests.ui.nginx import Nginx, documented
 from tests.ui.scene import PATIENCE, Enrolled, Scene
 
 from playwright.sync_api import expect  # isort: skip  (`browser` puts it on the path)
@@ -47,13 +50,27 @@ def setUpModule():
 
 
 class Story(unittest.TestCase):
+    binary: str | None = None
+    is_proxied = False
+
     def setUp(self):
-        self.stage = lab.Stage("ui", story.binary())
+        self.stage = lab.Stage("ui", self.binary or story.binary())
+        self.proxies: dict[str, Nginx] = {}
         self.addCleanup(shutil.rmtree, self.stage.dir)
         self.addCleanup(self.stage.end_processes)
+        # After an interrupt, unittest runs no cleanups.
+        atexit.register(self.stage.end_processes)
+
+    def url(self, node: nodes.Node, authority: pathlib.Path | None = None) -> str:
+        """Where the browser finds a node. Only a node with TLS has an authority."""
+        if not self.is_proxied:
+            return f"{'https' if authority else 'http'}://{node.client}"
+        if node.client not in self.proxies:
+            self.proxies[node.client] = Nginx(self.stage, documented(node, authority))
+        return self.proxies[node.client].url
 
     def tab(self, **options):
-        tab = browser.Tab(chromium, **options)
+        tab = browser.Tab(chromium, self.url, ignore_https_errors=True, **options)
         self.addCleanup(tab.context.close)
         self.addCleanup(lambda: self.assertEqual(tab.faults(), []))
         return tab
@@ -115,8 +132,8 @@ class Views(Story):
     def test_the_root_leads_to_the_page_whose_files_are_those_of_the_sources(self):
         node, tab = Scene(self.stage, managers=1).first, self.tab()
         for path in "/", "/ui":
-            answer = tab.page.goto(f"http://{node.client}{path}")
-            self.assertEqual(answer.url, f"http://{node.client}/ui/")
+            answer = tab.page.goto(self.url(node) + path)
+            self.assertEqual(answer.url, f"{self.url(node)}/ui/")
             self.assertRegex(answer.headers["content-security-policy"], r"^default-src 'none';(?!.*unsafe)")
         self.assertRaisesRegex(Exception, "TrustedHTML", tab.page.evaluate, "document.body.innerHTML = '<b>'")
         tab.errors.clear()
@@ -401,7 +418,7 @@ class Logins(Story):
 
     def test_a_reader_is_offered_no_change_and_its_token_is_in_no_url(self):
         tab, node = self.tab(), self.scene.first
-        tab.page.goto(f"http://{node.client}/#/entries/consistent?key=motd")
+        tab.page.goto(f"{self.url(node)}/#/entries/consistent?key=motd")
         page = tab.page
         submit(page, "Log in", Token="wrong")
         shows(page, "does not know this token")
@@ -447,11 +464,11 @@ class Logins(Story):
         shows(page, "no longer accepts your login")
 
     def test_the_page_loads_over_tls_without_a_token_and_opens_nothing_else(self):
-        flags, _ = self.stage.certificates("127.0.1.101")
+        flags, files = self.stage.certificates("127.0.1.101", "localhost")
         self.scene.flags += flags
         node = self.scene.start("secure", "worker", 101)
-        page = self.tab(ignore_https_errors=True).page
-        page.goto(f"https://{node.client}/")
+        page = self.tab().page
+        page.goto(self.url(node, files / "ca.pem") + "/")
         submit(page, "Log in", Token=self.secrets["admin"])
         shows(page, "2 alive")
         for method, path in ("GET", "/"), ("GET", "/uix"), ("PUT", "/ui/"), ("GET", "/v1/timeline"):
@@ -464,8 +481,8 @@ class Access(Story):
         self.scene = Enrolled(self.stage)
 
     def visit(self, node, token, **options):
-        tab = self.tab(ignore_https_errors=True, permissions=["clipboard-read"], **options)
-        tab.page.goto(f"https://{node.client}/ui/#/access")
+        tab = self.tab(permissions=["clipboard-read"], **options)
+        tab.page.goto(self.url(node, self.stage.dir / "manager/ca.pem") + "/ui/#/access")
         shows(tab.page, "dui token create", ".login")
         submit(tab.page, "Log in", Token=token)
         return tab.page
