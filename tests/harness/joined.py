@@ -38,7 +38,7 @@ class Node(net.HostNode):
 
     def tickets(self) -> list[str]:
         """The tokens that `dui init` prints: for managers, and for workers."""
-        net.wait_for(f"the lines of {self.log}", lambda: "--secrets" in self.out.read_text(), PATIENCE)
+        net.wait_for(f"the lines of {self.log}", lambda: "Both lines" in self.out.read_text(), PATIENCE)
         return TICKET.findall(self.out.read_text())
 
 

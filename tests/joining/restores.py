@@ -1,6 +1,7 @@
 """Stories of a cluster that loses all its managers, and comes back from a backup."""
 
 import shutil
+import sys
 
 from tests.harness import joined, net
 from tests.joining.base import Story
@@ -35,6 +36,19 @@ class Restores(Story):
             self.town.run(lost.host, "join", manager.tickets()[0])
         self.town.until("three managers vote", lambda: self.town.voters(manager.host) == 3)
         self.answers(200, worker, self.town.new_token(manager.host, "new"))
+
+    def test_a_service_that_outlives_the_loss_of_all_disks_is_listed_again(self) -> None:
+        lost, worker = self.begin()
+        town = self.town
+        serve = ["service", "run", "web", "--port", 8080, "--", sys.executable, "-m", "http.server", 8080]
+        self.background(worker.host, town.argv(worker.host, *serve))
+        town.until("it is listed", lambda: ":8080" in town.dui(lost.host, "services"))
+        self.save(lost)
+        town.kill(worker)
+        shutil.rmtree(town.data_dir(worker.host))
+        manager = self.restore([lost], lost.host, "--secrets", self.secrets)
+        town.run(worker.host, "join", manager.tickets()[1])
+        town.until("it is listed again", lambda: ":8080" in town.dui(manager.host, "services"))
 
     def test_a_backup_from_before_an_expulsion_lets_neither_host_nor_key_back_in(self) -> None:
         lost, worker, stolen = self.begin(workers=2)
