@@ -43,11 +43,19 @@ func duiBinary(t testing.TB) string {
 // start starts a node of the test's own cluster, and waits until the node is ready.
 func start(t testing.TB, cluster, name string, flags ...string) *node {
 	t.Helper()
+	return startBy(t, "run", cluster, name, flags...)
+}
+
+// startBy does the same with the command run, init or join.
+func startBy(t testing.TB, verb, cluster, name string, flags ...string) *node {
+	t.Helper()
 	flags = append([]string{
-		"run", "--cluster", cluster, "--name", name, "--log-format", "json",
-		"--discovery-port", discoveryPort(), "--client-port", "0", "--peer-port", "0", "--health-port", "0",
+		verb, "--cluster", cluster, "--name", name, "--log-format", "json",
+		"--discovery-port", discoveryPort(), "--peer-port", "0", "--health-port", "0",
 	}, flags...)
 	command := exec.Command(duiBinary(t), flags...)
+	// A flag can override this.
+	command.Env = append(os.Environ(), "DUI_CLIENT_PORT=0")
 	command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	log, err := command.StderrPipe()
 	if err != nil {

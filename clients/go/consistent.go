@@ -156,6 +156,32 @@ func (c *Client) ListConsistent(ctx context.Context, prefix string, limit int, c
 	return readAgreed[ConsistentList](ctx, c, withQuery("/v1/consistent", query))
 }
 
+// ConsistentEntries calls each for every consistent entry whose key begins with prefix, in
+// the order of the keys, and at one revision. If each returns an error, it ends with this error.
+func (c *Client) ConsistentEntries(ctx context.Context, prefix string, options *ReadOptions, each func(ConsistentEntry) error) error {
+	_, err := c.eachConsistent(ctx, prefix, options, each)
+	return err
+}
+
+// eachConsistent also returns the revision of the listing.
+func (c *Client) eachConsistent(ctx context.Context, prefix string, options *ReadOptions, each func(ConsistentEntry) error) (uint64, error) {
+	cursor := ""
+	for {
+		page, err := c.ListConsistent(ctx, prefix, 1_000, cursor, options)
+		if err != nil {
+			return 0, err
+		}
+		for _, entry := range page.Entries {
+			if err := each(entry); err != nil {
+				return 0, err
+			}
+		}
+		if cursor = page.Cursor; cursor == "" {
+			return page.Revision, nil
+		}
+	}
+}
+
 // Compact drops the history of all revisions before this one, to free memory. Nodes
 // also do this by themselves.
 func (c *Client) Compact(ctx context.Context, revision uint64) error {

@@ -7,13 +7,15 @@
 //	...
 //	written, err := client.Put(ctx, "config/limits", []byte("10"), nil)
 //
+// [FromEnv] takes the addresses, the token and the files for TLS from the environment.
+//
 // A client of several nodes sends its requests to one of them. If this node is gone,
 // leaves or fails, the client uses the next one. It tries all nodes in a few rounds,
 // and waits longer after each round. If a request may have been carried out, the client
 // repeats it only if it is idempotent. All requests are, except Publish, Query,
-// NextQuery, AnswerQuery, Leave, Forget, Doctor, Restore, AbandonBootstrap and the
-// Recover methods. Writes of consistent entries have an id, so the managers do each of
-// them only once.
+// NextQuery, AnswerQuery, Leave, Forget, Doctor, Restore, CreateToken, Invite,
+// AbandonBootstrap and the Recover methods. Writes of consistent entries have an id, so
+// the managers do each of them only once.
 //
 // An address is IP:PORT or NAME:PORT, and may begin with http:// or https://. For
 // https://, see Client.WithCAFile. A node with a token file needs a token with each
@@ -28,11 +30,11 @@
 //
 // # Services
 //
-// [Client.Services] lists the instances of services, and can wait for a change.
-// [Client.Register] registers an instance until it is deregistered. [Client.Hold] registers
-// it only while this process runs:
+// [Client.Services] lists the instances of services, and [Client.FollowServices] follows them.
+// [Client.Register] registers an instance until it is deregistered. [Client.KeepInstance]
+// registers it only while this process runs:
 //
-//	held, err := client.Hold(ctx, dui.Registration{Name: "web", Port: 8080})
+//	held, err := client.KeepInstance(ctx, dui.Registration{Name: "web", Port: 8080})
 //	...
 //	defer held.Close()
 //

@@ -22,7 +22,7 @@ type HeldInstance struct {
 
 // Ended returns a channel that is closed when the instance is no longer held: after
 // Close, when the context of Hold is done, or when the node stops or is silent for 50 s.
-// The client does not register the instance again. Call Hold for that.
+// The client does not register the instance again. KeepInstance does.
 func (h *HeldInstance) Ended() <-chan struct{} { return h.ended }
 
 // Err returns why the instance is no longer held. It is nil before that, and if Close has

@@ -53,6 +53,9 @@ func TestANodeWithTLSIsBelievedByItsAuthorityAndKnowsItsClientByACertificate(t *
 	if _, err := admin.Put(ctx, "k", []byte("v"), nil); err != nil {
 		t.Fatal(err)
 	}
+	admin = must(fromEnv(t, "DUI_ADDR=https://localhost:"+port, "DUI_CA_FILE="+ours("ca.pem"),
+		"DUI_CLIENT_CERT="+ours("client.pem"), "DUI_CLIENT_KEY="+ours("client.key")))
+	must(admin.Put(ctx, "k", []byte("v"), nil))
 	foreign, err := believing.WithCertificateFiles(theirs("client.pem"), theirs("client.key"))
 	if err != nil {
 		t.Fatal(err)

@@ -1,0 +1,262 @@
+// Plumbing: the client reads the environment, follows state, and keeps leases and instances.
+
+package dui
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+func must[T any](answer T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return answer
+}
+
+// expect demands these updates next, each as +NAME, -NAME or complete.
+func expect[T any](t *testing.T, updates <-chan Update[T], words string) {
+	t.Helper()
+	for _, word := range strings.Fields(words) {
+		update := <-updates
+		told := map[ChangeKind]string{Put: "+", Deleted: "-"}[update.Change]
+		switch item := any(update.Item).(type) {
+		case ConsistentEntry:
+			told += item.Key
+		case Instance:
+			told += item.ID
+		}
+		if update.Complete {
+			told += "complete"
+		}
+		if told != word {
+			t.Fatalf("%q instead of %q", told, word)
+		}
+	}
+}
+
+// write puts each +KEY and deletes each -KEY, in one revision, which it returns.
+func write(t *testing.T, client *Client, words string) uint64 {
+	t.Helper()
+	var txn Txn
+	for _, word := range strings.Fields(words) {
+		operation := TxnDelete(word[1:])
+		if word[0] == '+' {
+			operation = TxnPut(word[1:], []byte("v"))
+		}
+		txn.Success = append(txn.Success, operation)
+	}
+	return must(client.Txn(soon(t), txn)).Revision
+}
+
+func newCluster() string { return fmt.Sprintf("go-%d-%d", os.Getpid(), time.Now().UnixNano()) }
+
+func (n *node) port() string { return n.client[strings.LastIndex(n.client, ":")+1:] }
+
+// fromEnv calls FromEnv with only these variables, each as NAME=VALUE.
+func fromEnv(t *testing.T, set ...string) (*Client, error) {
+	for _, name := range strings.Fields("ADDR CLIENT_PORT TOKEN TOKEN_FILE CA_FILE CLIENT_CERT CLIENT_KEY") {
+		t.Setenv("DUI_"+name, "")
+		// A node that starts later must not inherit it.
+		defer os.Unsetenv("DUI_" + name)
+	}
+	for _, variable := range set {
+		name, value, _ := strings.Cut(variable, "=")
+		t.Setenv(name, value)
+	}
+	return FromEnv()
+}
+
+func TestAFollowerGetsTheDifferencesAfterACompactionARestoreAndInANewCluster(t *testing.T) {
+	nodes, client := startLed(t, "ann")
+	ctx, ann := soon(t), nodes[0]
+	write(t, client, "+k0000")
+	var puts []string
+	for number := 1; number <= 1_000; number++ {
+		if puts = append(puts, fmt.Sprintf("+k%04d", number)); number%100 == 0 {
+			write(t, client, strings.Join(puts[number-100:], " "))
+		}
+	}
+	follow := client.FollowConsistent(ctx, "k", mayPass)
+	expect(t, follow, "+k0000")
+	revision, count := uint64(0), 0
+	err := client.ConsistentEntries(ctx, "k", nil, func(ConsistentEntry) error {
+		if count++; count == 1 {
+			revision = write(t, client, "-k0000 +ka +other")
+		}
+		return nil
+	})
+	if err != nil || count != 1_001 {
+		t.Fatal(count, err)
+	}
+	must(0, client.Compact(ctx, revision))
+	expect(t, follow, strings.Join(puts, " ")+" +ka -k0000 complete")
+
+	backup := must(client.Backup(ctx))
+	write(t, client, "+k0001 -ka +kb")
+	expect(t, follow, "+k0001 -ka +kb")
+	cluster := must(client.Self(ctx)).Cluster
+	ann.kill()
+	bo := start(t, cluster, "bo", "--client-port", ann.port(), "--expect", "3")
+	must(clientAt(t, bo.client).Restore(ctx, backup))
+	expect(t, follow, "+k0001 +ka -kb complete")
+
+	follow = client.FollowConsistent(ctx, "ka", mayPass)
+	expect(t, follow, "+ka complete")
+	bo.kill()
+	var last error
+	for range client.FollowConsistent(ctx, "", func(err error) bool { last = err; return false }) {
+	}
+	if !errors.As(last, new(*Error)) || ctx.Err() != nil {
+		t.Fatal("the caller has not ended the follower:", last)
+	}
+	start(t, newCluster(), "cy", "--client-port", ann.port())
+	expect(t, follow, "-ka complete")
+	write(t, client, "+ka")
+	expect(t, follow, "+ka")
+}
+
+func TestFollowersGoOnAtAnotherNodeAndAKeptInstanceReturnsWithItsOwn(t *testing.T) {
+	ctx, cluster := soon(t), newCluster()
+	ann, bo := start(t, cluster, "ann"), start(t, cluster, "bo", "--role", "worker")
+	atAnn, atBo := clientAt(t, ann.client), clientAt(t, bo.client)
+	eventually(t, "a leader", func() bool { _, err := atBo.Leases(ctx); return err == nil })
+	awaitInstances(t, atBo, ServiceQuery{}, 0, Passing)
+	both := must(fromEnv(t, "DUI_ADDR="+bo.client+","+ann.client))
+	keys := both.FollowConsistent(ctx, "", mayPass)
+	webs := both.FollowServices(ctx, ServiceQuery{Name: "web", Healthy: true}, mayPass)
+	expect(t, keys, "complete")
+	expect(t, webs, "complete")
+	kept := must(atBo.KeepInstance(ctx, Registration{Name: "db", Port: 81}))
+	web := must(atAnn.KeepInstance(ctx, Registration{Name: "web", Port: 80}))
+	expect(t, webs, "+web-80 complete")
+
+	bo.kill()
+	write(t, atAnn, "+a")
+	write(t, atAnn, "-a")
+	expect(t, keys, "+a -a")
+	web.Close()
+	expect(t, webs, "-web-80 complete")
+	eventually(t, "an attempt fails", func() bool { return kept.Err() != nil })
+	start(t, cluster, "bo", "--role", "worker", "--client-port", bo.port())
+	eventually(t, "the error is over", func() bool { return kept.Err() == nil })
+	// A node refuses this unless it has the instance.
+	must(atBo.EndMaintenance(ctx, "db-81"))
+}
+
+func TestAKeptLeaseOutlivesAPlainOneAndNoticesItsEnd(t *testing.T) {
+	_, client := startLed(t, "ann")
+	ctx, ttl := soon(t), 3*time.Second
+	follow := client.FollowConsistent(ctx, "", nil)
+	expect(t, follow, "complete")
+	kept, revoked := must(client.KeepLease(ctx, ttl)), must(client.KeepLease(ctx, ttl))
+	must(0, client.RevokeLease(ctx, revoked.ID))
+	must(client.PutConsistent(ctx, "kept", nil, &ConsistentOptions{Lease: kept.ID}))
+	must(client.PutConsistent(ctx, "plain", nil, &ConsistentOptions{Lease: must(client.GrantLease(ctx, ttl)).ID}))
+	expect(t, follow, "+kept +plain -plain")
+	must(0, kept.Release(ctx))
+	expect(t, follow, "-kept")
+	select {
+	case <-revoked.Lost():
+	case <-ctx.Done():
+	}
+	if err := revoked.Release(ctx); CodeOf(err) != CodeUnknownLease {
+		t.Fatal(err)
+	}
+}
+
+func TestAddressesAreCompletedAndTriedInTheirOrder(t *testing.T) {
+	for _, it := range []struct{ addresses, port, first string }{
+		{"", "", "http://127.0.0.1:7777"},
+		{" , ", "9", "http://127.0.0.1:9"},
+		{"https://a.example/, b:1,", "x", "https://a.example:7777"},
+		{"fd00::7,http://[::1],c", "9", "http://[fd00::7]:9"},
+	} {
+		if first := must(fromEnv(t, "DUI_ADDR="+it.addresses, "DUI_CLIENT_PORT="+it.port)).Address(); first != it.first {
+			t.Errorf("%+v: %s", it, first)
+		}
+	}
+}
+
+func TestTheTokenIsFoundInAFileUnlessAVariableHasIt(t *testing.T) {
+	text, file := "# ours\r\nread:ann:00\r\n secret # new\r\n", filepath.Join(t.TempDir(), "token")
+	for _, it := range []struct{ saved, token, sent string }{
+		{"\ufeff" + text, "", "secret"},
+		{"\xff\xfe" + strings.ReplaceAll(text, "", "\x00")[1:], "", "secret"},
+		{text, "other", "other"},
+		{"read:ann:00\n", "", ""},
+	} {
+		must(0, os.WriteFile(file, []byte(it.saved), 0o600))
+		if sent := must(fromEnv(t, "DUI_TOKEN="+it.token, "DUI_TOKEN_FILE="+file)).token; sent != it.sent {
+			t.Errorf("%q: %q", it, sent)
+		}
+	}
+}
+
+func TestAnErrorNamesItsVariable(t *testing.T) {
+	for _, variable := range []string{
+		"DUI_ADDR=7778", "DUI_TOKEN=two words", "DUI_TOKEN_FILE=/nonexistent/token", "DUI_TOKEN_FILE=/dev/zero",
+		"DUI_CA_FILE=/dev/null", "DUI_CLIENT_CERT=/dev/null",
+	} {
+		name, _, _ := strings.Cut(variable, "=")
+		if _, err := fromEnv(t, variable); err == nil || !strings.HasPrefix(err.Error(), name) {
+			t.Errorf("%s: %v", variable, err)
+		}
+	}
+}
+
+// prints demands that these values print as this text.
+func prints(t *testing.T, text string, values ...any) {
+	t.Helper()
+	if told := strings.TrimSpace(fmt.Sprintln(values...)); told != text {
+		t.Fatalf("%q instead of %q", told, text)
+	}
+}
+
+func TestKeysAreBrowsedAndTheClusterIsMonitored(t *testing.T) {
+	_, client := startLed(t, "ann")
+	ctx := soon(t)
+	lease := must(client.GrantLease(ctx, time.Minute))
+	for _, key := range []string{"a/b/c", "a/d", "a/d", "e"} {
+		must(client.Put(ctx, key, nil, nil))
+		must(client.PutConsistent(ctx, key, nil, &ConsistentOptions{Lease: lease.ID}))
+	}
+	prints(t, "{[a/d] [a/b/] }", must(client.SharedKeys(ctx, KeyQuery{Prefix: "a/", Separator: "/"}, "")))
+	prints(t, "[a/b/c]", must(client.ConsistentKeys(ctx, KeyQuery{Contains: "C"}, "")).Keys)
+	cursor := must(client.ConsistentKeys(ctx, KeyQuery{Limit: 1}, "")).Cursor
+	prints(t, "[a/d e]", must(client.ConsistentKeys(ctx, KeyQuery{}, cursor)).Keys)
+	prints(t, "{2} {2}", must(client.CountShared(ctx, "a/")), must(client.CountConsistent(ctx, "a/", true)))
+	newest := must(client.Versions(ctx, "a/d", 1, 0))
+	older := must(client.Versions(ctx, "a/d", 0, newest.Versions[0].Revision))
+	prints(t, "true 1 <nil>", newest.More, older.Versions[0].Version, must(client.Versions(ctx, "none", 0, 0)))
+	prints(t, "[a/b/c a/d e]", must(client.Lease(ctx, lease.ID)).Keys)
+	eventually(t, "the size is known", func() bool { return must(client.HealthReport(ctx)).Store != nil })
+	eventually(t, "the leader is noted", func() bool { return len(must(client.Timeline(ctx)).Events) > 0 })
+	prints(t, "ann", must(client.Lag(ctx)).Managers[0].Name)
+	prints(t, client.Address(), must(client.Endpoints(ctx, "ann", "")).Endpoints[0].URL)
+	prints(t, "{[]}", must(client.Endpoints(ctx, "", "worker")))
+}
+
+func TestTokensAndHostsOfAProtectedClusterComeAndGo(t *testing.T) {
+	ctx, cluster, home := soon(t), newCluster(), t.TempDir()
+	flags := []string{"--bind", "127.0.0.1", "--discovery", "none", "--data-dir"}
+	ann := startBy(t, "init", cluster, "ann", append(flags, home)...)
+	client := must(fromEnv(t, "DUI_ADDR=https://"+ann.client, "DUI_CA_FILE="+home+"/ca.pem", "DUI_TOKEN_FILE="+home+"/local.token"))
+	eventually(t, "the first host is listed", func() bool { list, _ := client.Hosts(ctx); return len(list.Hosts) == 1 })
+	prints(t, "true", must(client.Protection(ctx)).TLS)
+	token := must(client.CreateToken(ctx, NewToken{"app", "read", []string{"a/"}, []string{"web"}, time.Minute}))
+	prints(t, "true [a/] [web] 1m0s", token.Token != "", token.Prefixes, token.Services, token.ExpiresAt.Sub(token.CreatedAt).Round(time.Minute))
+	prints(t, "app", must(client.Tokens(ctx)).Tokens[0].Name)
+	prints(t, "0 0 {[]}", must(client.RevokeToken(ctx, "app")).StepsLeft, must(client.Rollout(ctx)).StepsLeft, must(client.Tokens(ctx)))
+	invitation := must(client.Invite(ctx, NewInvitation{Uses: 2, TLSNames: []string{"bo.example"}}))
+	isListed := strings.Contains(fmt.Sprint(must(client.Invitations(ctx))), invitation.ID)
+	prints(t, "2 [bo.example] true", *invitation.Uses, invitation.TLSNames, isListed)
+	startBy(t, "join", cluster, "bo", append(flags, t.TempDir(), invitation.Token)...)
+	prints(t, "1", must(client.RevokeInvitation(ctx, invitation.ID)).Used)
+	prints(t, invitation.ID, must(client.Expel(ctx, "bo")).Expelled[0].Invitation)
+}
