@@ -30,15 +30,17 @@ def binary():
 class Node:
     """A node that is ready."""
 
-    def __init__(self, cluster, name, *flags):
+    def __init__(self, cluster, name, *flags, command="run"):
         self.name = name
         self.client = self.health = ""
         self._process = subprocess.Popen(
             [
-                binary(), "run", "--cluster", cluster, "--name", name, "--log-format", "json",
-                "--discovery-port", DISCOVERY_PORT, "--client-port", "0", "--peer-port", "0", "--health-port", "0",
+                binary(), command, "--cluster", cluster, "--name", name, "--log-format", "json",
+                "--discovery-port", DISCOVERY_PORT, "--peer-port", "0", "--health-port", "0",
                 *map(str, flags),
             ],
+            # A flag can override this.
+            env={**os.environ, "DUI_CLIENT_PORT": "0"},
             stderr=subprocess.PIPE,
             # The process ends with the tests, even if the tests are killed.
             preexec_fn=lambda: LIBC.prctl(PR_SET_PDEATHSIG, signal.SIGKILL),

@@ -10,6 +10,7 @@ import pytest
 from cluster import Node, eventually
 
 import dui
+from dui.keeping import Keeping
 from dui.waiting import Stream
 
 TEST_S_MAX = 120
@@ -31,7 +32,11 @@ class Driven:
             answer = method(*args, **options)
             if inspect.iscoroutine(answer):
                 answer = self._loop.run_until_complete(answer)
-            return Driven(answer, self._loop) if isinstance(answer, (Stream, dui.Lock, dui.HeldInstance)) else answer
+            return (
+                Driven(answer, self._loop)
+                if isinstance(answer, (Stream, dui.Lock, dui.HeldInstance, Keeping))
+                else answer
+            )
 
         return call
 
@@ -79,12 +84,24 @@ def connect(request):
 
 
 @pytest.fixture
+def from_env(monkeypatch):
+    """Makes a client from only these variables."""
+
+    def make(**variables):
+        with monkeypatch.context() as patch:
+            patch.setattr(os, "environ", {name: str(value) for name, value in variables.items()})
+            return dui.Client.from_env()
+
+    return make
+
+
+@pytest.fixture
 def start():
     """Starts nodes, and ends them after the test."""
     nodes = []
 
-    def make(cluster, name, *flags):
-        nodes.append(Node(cluster, name, *flags))
+    def make(cluster, name, *flags, **options):
+        nodes.append(Node(cluster, name, *flags, **options))
         return nodes[-1]
 
     yield make

@@ -23,7 +23,9 @@ def self_signed(tmp_path):
     return make
 
 
-def test_a_node_is_believed_by_its_authority_and_knows_its_client_by_a_certificate(start, connect, self_signed):
+def test_a_node_is_believed_by_its_authority_and_knows_its_client_by_a_certificate(
+    start, connect, self_signed, from_env
+):
     ours, theirs = self_signed(), self_signed()
     ann = start(
         f"py-tls-{os.getpid()}", "ann", "--tls-cert", ours / "server.pem", "--tls-key", ours / "server.key",
@@ -40,6 +42,9 @@ def test_a_node_is_believed_by_its_authority_and_knows_its_client_by_a_certifica
         believing().this()
     assert refused.value.code == "no_token"
     believing(certificate_files=(str(ours / "client.pem"), str(ours / "client.key"))).put("k", "v")
+    pair = {"DUI_CLIENT_CERT": ours / "client.pem", "DUI_CLIENT_KEY": ours / "client.key"}
+    with from_env(DUI_ADDR=address, DUI_CA_FILE=ours / "ca.pem", **pair) as client:
+        client.put("k", "v")
     with pytest.raises(dui.Error):
         believing(certificate_files=(str(theirs / "client.pem"), str(theirs / "client.key"))).this()
     with pytest.raises(dui.Problem) as refused:

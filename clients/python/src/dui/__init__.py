@@ -12,7 +12,7 @@
 one of them. If this node is gone, leaves or fails, the client uses the next one. It tries all
 nodes in a few rounds, and waits longer after each round. If a request may have been carried
 out, the client repeats it only if it is idempotent. All requests are, except `publish`,
-`query`, `next_query`, `answer_query`, `leave`, `forget`, `doctor`, `restore`,
+`query`, `next_query`, `answer_query`, `leave`, `forget`, `doctor`, `restore`, `create_token`, `invite`,
 `abandon_bootstrap` and the `recover_…` methods. Writes of consistent entries have an id, so the
 managers do each of them only once.
 
@@ -20,10 +20,15 @@ The Rust client and the Go client have the same names and behaviour. docs/api.md
 them, and has the same requests for curl.
 """
 
+from .access import *
+from .browsing import *
 from .client import *
 from .errors import *
 from .held_instance import *
+from .keeping import *
 from .lock import *
+from .monitoring import *
 from .registration import *
 from .types import *
+from .updates import *
 from .watch import *

@@ -9,12 +9,16 @@ from typing import TYPE_CHECKING, Literal, Optional, TypeVar, Union
 
 import httpx
 
-from . import tls
-from .asking import MARGIN_S, OPERATE_S_MAX, Asking, unless_unknown
-from .errors import BadToken, Problem
+from . import environment, tls
+from .access import Access
+from .asking import MARGIN_S, OPERATE_S_MAX, unless_unknown
+from .browsing import Browsing
+from .errors import BadAddress, BadCertificate, BadEnvironment, BadToken, Problem
 from .exchange import Body, Call, Exchange
 from .held_instance import HeldInstance, held
-from .lock import Leadership, Lock, Observe, take
+from .keeping import Keeping, KeptInstance, KeptLease
+from .lock import Leadership, Lock, Observe, grant, take
+from .monitoring import Monitoring
 from .nodes import Nodes
 from .paths import duration, escape, path_of, with_query, write_options
 from .registration import Registration
@@ -26,6 +30,7 @@ from .types import (
     NextQuery, NodeStatus, Operation, Page, QueryResult, Recovered, RecoveredCluster, Rights, SelfInfo, SharedChoice,
     TxnOperation, TxnResult, UserEvent, ViewList, Why, Written,
 )  # fmt: skip
+from .updates import ConsistentEntries, ConsistentFollow, ServicesFollow
 from .waiting import Blocking, Http, Stream, Suspending, both, finish
 from .watch import Follow, Watch, watch
 
@@ -49,7 +54,7 @@ NO_HEADERS: Mapping[str, str] = {}
 CONSISTENT = "/v1/consistent"
 
 
-class Api(Asking):
+class Api(Access, Browsing, Monitoring):
     """The requests of both clients.
 
     A member can be given by its id, its name, or the first digits of its id. At least 4 digits
@@ -90,7 +95,32 @@ class Api(Asking):
         )
         self._exchange = Exchange(self._http, nodes, token)
         self._request_ids = RequestIds()
-        self._held: set[HeldInstance] = set()
+        self._held: set[HeldInstance | Keeping] = set()
+
+    @classmethod
+    def from_env(cls, *, timeout: float = TIMEOUT_S) -> Self:
+        """A client from the variables that the `dui` command reads, too. An empty one counts as not set.
+
+        `DUI_ADDR` has addresses, separated by commas and tried in this order. The default is
+        127.0.0.1. An address without a port has `DUI_CLIENT_PORT`, or 7777. The token comes from
+        `DUI_TOKEN`, or else `DUI_TOKEN_FILE`. `DUI_CA_FILE`, `DUI_CLIENT_CERT` and `DUI_CLIENT_KEY`
+        name the files for TLS. It sends nothing, and raises `BadEnvironment`, which names the variable.
+        """
+        token, ca_file, pair = environment.token(), environment.variable("DUI_CA_FILE"), environment.certificate_files()
+        try:
+            client = cls(
+                *environment.addresses(), token=token, ca_file=ca_file, certificate_files=pair, timeout=timeout
+            )
+        except BadAddress as why:
+            raise BadEnvironment(f"DUI_ADDR: {why}") from why
+        except BadToken as why:
+            name = "DUI_TOKEN" if environment.variable("DUI_TOKEN") else "DUI_TOKEN_FILE"
+            raise BadEnvironment(f"{name}: {why}") from why
+        except BadCertificate as why:
+            names = [name for name, files in (("DUI_CA_FILE", ca_file), (environment.PAIR, pair)) if files]
+            raise BadEnvironment(f"{', or '.join(names)}: {why}") from why
+        client._exchange.nodes.begin_with_first()
+        return client
 
     @property
     def address(self) -> str:
@@ -443,6 +473,21 @@ class Api(Asking):
         path = with_query(CONSISTENT, prefix=prefix or None, limit=limit, cursor=cursor, **options)
         return await self._read_agreed(ConsistentList, path)
 
+    def consistent_entries(
+        self, prefix: str = "", *, stale: bool = False, revision: Optional[int] = None
+    ) -> ConsistentEntries:
+        """All consistent entries whose keys begin with `prefix`, at one revision, fetched one page at a time."""
+        return ConsistentEntries(self, prefix, stale, revision)
+
+    def follow_consistent(self, prefix: str = "") -> ConsistentFollow:
+        """The consistent entries whose keys begin with `prefix`, then `Complete`, and then each change.
+
+        Each change comes once and in order, as `Put` or `Deleted`, also if a node is lost. If changes
+        are no longer kept, as after a compaction or a restore, you get the differences from the new
+        state, and `Complete` again. A deleted entry has only its key and a revision.
+        """
+        return ConsistentFollow(self, prefix)
+
     @both
     async def txn(
         self,
@@ -479,6 +524,11 @@ class Api(Asking):
         `ttl` is its time to live after each renewal: whole seconds, and at least 2.
         """
         return await self._write_once(Lease, "POST", with_query("/v1/leases", ttl=duration(ttl)))
+
+    @both
+    async def keep_lease(self, ttl: float) -> KeptLease:
+        """As `grant_lease`, but renews the lease. Use the result with `with` or `async with`."""
+        return KeptLease(self, await grant(self, ttl))
 
     @both
     async def keep_alive(self, lease: str) -> Lease:
@@ -564,19 +614,25 @@ class Api(Asking):
         `index` of an earlier answer to the same query. With it, the node waits until its answer
         differs. If `wait` (at most 600 s) is over first, the answer has the same `index`.
         """
-        path = f"/v1/services/{escape(name)}" if name else "/v1/services"
-        path = with_query(path, tag=tag, healthy="true" if healthy else None)
-        timeout = self._timeout
-        if after is not None:
-            path, timeout = with_query(path, index=after, wait=duration(wait)), timeout + wait
-        return await self._ask(InstanceList, Call("GET", path, timeout, True))
+        return await self._services(name, tag, healthy, after, wait)
+
+    def follow_services(
+        self, name: Optional[str] = None, *, tag: Optional[str] = None, healthy: bool = False
+    ) -> ServicesFollow:
+        """The instances that `services` selects, and then each change, also if a node is lost.
+
+        The items are `Put` and `Deleted`. `Complete` follows the present state, and each group of
+        changes. `node_id` and `id` together identify an instance. One that is no longer selected
+        counts as deleted. Changes in quick succession can arrive as one.
+        """
+        return ServicesFollow(self, name, tag, healthy)
 
     @both
     async def register(self, registration: Registration) -> Instance:
         """Registers an instance at the node, or replaces the instance with the same id.
 
         An instance belongs to one node. So if the client has several addresses, it sends
-        nothing, and raises `BadAddress`. The same is true for the five methods below.
+        nothing, and raises `BadAddress`. The same is true for the six methods below.
         """
         return await self._ask(Instance, self._registering("/v1/services", registration))
 
@@ -586,8 +642,15 @@ class Api(Asking):
 
         Use the result with `with` or `async with`.
         """
-        call = self._registering("/v1/services:hold", registration)
-        return await self._exchange.ask(call, lambda body: held(self, body))
+        return await self._hold(registration)
+
+    @both
+    async def keep_instance(self, registration: Registration) -> KeptInstance:
+        """As `hold`, but registers the instance again whenever the node has lost it.
+
+        It raises an error if the first registration fails. After that, the client never gives up.
+        """
+        return KeptInstance(self, registration, await self._hold(registration))
 
     @both
     async def deregister(self, id: str) -> Instance:
@@ -694,6 +757,20 @@ class Api(Asking):
         path = with_query(f"/v1/locks/{escape(name)}/acquire", slots=None if slots == 1 else slots)
         return Lock(self, *await take(self, path, who.encode(), ttl, wait))
 
+    async def _services(
+        self, name: Optional[str], tag: Optional[str], healthy: bool, after: Optional[int], wait: float
+    ) -> InstanceList:
+        path = f"/v1/services/{escape(name)}" if name else "/v1/services"
+        path = with_query(path, tag=tag, healthy="true" if healthy else None)
+        timeout = self._timeout
+        if after is not None:
+            path, timeout = with_query(path, index=after, wait=duration(wait)), timeout + wait
+        return await self._ask(InstanceList, Call("GET", path, timeout, True))
+
+    async def _hold(self, registration: Registration) -> HeldInstance:
+        call = self._registering("/v1/services:hold", registration)
+        return await self._exchange.ask(call, lambda body: held(self, body))
+
     def _registering(self, path: str, registration: Registration) -> Call:
         self._exchange.nodes.require_one()
         body = json.dumps(registration.json).encode()
@@ -705,8 +782,8 @@ class Api(Asking):
         return await self._ask(Instance, Call(method, path, self._timeout, False))
 
     async def _end(self) -> None:
-        for instance in self._held.copy():
-            await instance.aclose()
+        for each in self._held.copy():
+            await each.aclose()
         await self._http.end()
 
     async def _write_once(

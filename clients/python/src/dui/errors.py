@@ -6,8 +6,8 @@ from dataclasses import astuple, dataclass, field
 from typing import Any, Literal, Optional
 
 __all__ = [
-    "BadAddress", "BadCertificate", "BadToken", "Broken", "Code", "Error", "NoAnswer", "NotUnderstood", "Problem",
-    "Timeout", "Unreachable", "Untrusted",
+    "BadAddress", "BadCertificate", "BadEnvironment", "BadToken", "Broken", "Code", "Error", "NoAnswer",
+    "NotUnderstood", "Problem", "Timeout", "Unreachable", "Untrusted",
 ]  # fmt: skip
 
 
@@ -15,7 +15,7 @@ class Error(Exception):
     """A request has failed.
 
     The error is a `Problem` if a node has refused the request, and a `NoAnswer` otherwise.
-    `BadToken` and `BadCertificate` come from the constructor of a client.
+    `BadToken`, `BadCertificate` and `BadEnvironment` come from a constructor of a client.
     """
 
 
@@ -28,6 +28,10 @@ class BadToken(Error):
 
 class BadCertificate(Error):
     """A file with a certificate or a key is not valid."""
+
+
+class BadEnvironment(Error):
+    """A variable, or the file that it names, is not valid."""
 
 
 class NoAnswer(Error):

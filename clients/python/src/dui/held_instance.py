@@ -55,7 +55,7 @@ class HeldInstance:
         """Waits until the instance is no longer held. With an `AsyncClient`, await the result.
 
         Returns None after `close` or `aclose`. If the node stops or is silent for 50 s, it
-        returns the `Error`. The client does not register the instance again. Call `hold` for that.
+        returns the `Error`. The client does not register the instance again. `keep_instance` does.
         """
         return self._api._http.run(self._wait())
 

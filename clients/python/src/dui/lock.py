@@ -187,11 +187,16 @@ class Observe(Stream[Optional[LockPlace]]):
                 return leader
 
 
+async def grant(api: Api, ttl: float) -> Kept:
+    """Creates a lease, and begins to renew it."""
+    asked = now()
+    return Kept(api, await api._write_once(Lease, "POST", with_query("/v1/leases", ttl=duration(ttl))), asked)
+
+
 async def take(api: Api, path: str, value: bytes, ttl: float, wait: Optional[float]) -> tuple[HeldLock, Kept]:
     """Waits until this client has the lock or leads."""
     until = None if wait is None else now() + wait
-    asked = now()
-    kept = Kept(api, await api._write_once(Lease, "POST", with_query("/v1/leases", ttl=duration(ttl))), asked)
+    kept = await grant(api, ttl)
     try:
         while True:
             left = ROUND_S if until is None else max(until - now(), 0)

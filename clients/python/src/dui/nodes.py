@@ -59,6 +59,10 @@ class Nodes:
         """Whether an address begins with `https://`."""
         return any(base.startswith("https:") for base in self._bases)
 
+    def begin_with_first(self) -> None:
+        """Makes the client use the first node."""
+        self._current = 0
+
     def require_one(self) -> None:
         """Raises `BadAddress` if there are several nodes."""
         if len(self._bases) > 1:

@@ -117,7 +117,7 @@ class Compacted:
 
 @dataclass(frozen=True)
 class Complete:
-    """The stream has sent all entries that existed at the last reset."""
+    """The stream has sent all entries that existed at the last reset, or a follower the whole state."""
 
 
 @dataclass(frozen=True)

@@ -1,0 +1,237 @@
+"""Plumbing: the client reads the environment, follows state, and keeps leases and instances."""
+
+from __future__ import annotations
+
+import json
+import os
+import pathlib
+import time
+from collections.abc import Callable
+from typing import Any
+
+import dui
+import pytest
+from cluster import eventually
+from dui.lock import may_pass
+from impostor import Impostor
+
+
+def served(request: Callable[[], Any]) -> Any:
+    """Repeats a request until it succeeds."""
+    answers = []
+
+    def succeeds() -> bool:
+        try:
+            answers.append(request())
+        except dui.Error as error:
+            assert may_pass(error), error
+        return bool(answers)
+
+    eventually("an answer", succeeds)
+    return answers[0]
+
+
+def expect(follow: Any, words: str) -> None:
+    """The next updates must be these, each as `+NAME`, `-NAME` or `complete`."""
+    for word in words.split():
+        update, told = served(lambda: next(follow)), "complete"
+        if update != dui.Complete():
+            name = update.item.id if isinstance(update.item, dui.Instance) else update.item.key
+            told = {dui.Put: "+", dui.Deleted: "-"}[type(update)] + name
+        assert told == word
+
+
+def write(client: Any, words: str) -> int:
+    """Puts each `+KEY` and deletes each `-KEY`, in one revision, which it returns."""
+    put, delete = dui.TxnOperation.put, dui.TxnOperation.delete
+    return served(
+        lambda: client.txn(put(it[1:], "v") if it[0] == "+" else delete(it[1:]) for it in words.split())
+    ).revision
+
+
+def new_cluster() -> str:
+    return f"py-{os.getpid()}-{time.monotonic_ns()}"
+
+
+def test_a_follower_gets_the_differences_after_a_compaction_a_restore_and_in_a_new_cluster(
+    start: Any, connect: Any
+) -> None:
+    cluster = new_cluster()
+    ann = start(cluster, "ann")
+    client, port = connect(ann.client), ann.client.rpartition(":")[2]
+    puts = [f"+k{number:04}" for number in range(1_001)]
+    for first in range(0, len(puts), 100):
+        write(client, " ".join(puts[first : first + 100]))
+    listing, follow = client.consistent_entries("k"), client.follow_consistent("k")
+    next(listing)
+    expect(follow, "+k0000")
+    revision = write(client, "-k0000 +ka +other")
+    assert [f"+{entry.key}" for entry in listing] == puts[1:]
+    client.compact(revision)
+    expect(follow, " ".join(puts[1:]) + " +ka -k0000 complete")
+
+    backup = client.backup()
+    write(client, "+k0001 -ka +kb")
+    expect(follow, "+k0001 -ka +kb")
+    ann.kill()
+    bo = start(cluster, "bo", "--client-port", port, "--expect", 3)
+    connect(bo.client).restore(backup)
+    expect(follow, "+k0001 +ka -kb complete")
+    follow.close()
+    assert list(follow) == []
+
+    follow = client.follow_consistent("ka")
+    expect(follow, "+ka complete")
+    bo.kill()
+    start(new_cluster(), "cy", "--client-port", port)
+    expect(follow, "-ka complete")
+    write(client, "+ka")
+    expect(follow, "+ka")
+    follow.close()
+
+
+def test_a_change_that_the_listing_has_is_not_told_again(connect: Any) -> None:
+    def entry(key: str, revision: int) -> dict[str, object]:
+        return {"key": key, "value": "", "revision": revision, "create_revision": 2, "version": 1, "lease": None}
+
+    changes = [("deleted", entry("a", 3)), ("put", entry("a", 4)), ("put", entry("b", 5))]
+    events = [("progress", {"revision": 2})] + [
+        ("consistent_changed", {"change": kind, "entry": it}) for kind, it in changes
+    ]
+    stream = "".join(f"event: {kind}\ndata: {json.dumps(data)}\n\n" for kind, data in events)
+    page = json.dumps({"entries": [entry("a", 4)], "revision": 4, "cursor": None})
+    with Impostor(body=lambda _, path: (stream if "watch" in path else page).encode()) as node:
+        follow = connect(node.address).follow_consistent()
+        expect(follow, "+a complete +b")
+        follow.close()
+
+
+def test_followers_go_on_at_another_node_and_a_kept_instance_returns_with_its_own(start: Any, connect: Any) -> None:
+    cluster = new_cluster()
+    ann, bo = start(cluster, "ann"), start(cluster, "bo", "--role", "worker")
+    at_ann, at_bo, both = connect(ann.client), connect(bo.client), connect(bo.client, ann.client)
+    served(at_bo.leases)
+    served(at_bo.services)
+    both._exchange.nodes.begin_with_first()
+    keys, webs = both.follow_consistent(), both.follow_services("web", healthy=True)
+    expect(keys, "complete")
+    expect(webs, "complete")
+    kept = at_bo.keep_instance(dui.Registration("db", 81))
+    web = at_ann.keep_instance(dui.Registration("web", 80))
+    expect(webs, "+web-80 complete")
+
+    bo.kill()
+    write(at_ann, "+a")
+    write(at_ann, "-a")
+    expect(keys, "+a -a")
+    keys.close()
+    web.close()
+    expect(webs, "-web-80 complete")
+    # The tasks of an AsyncClient run only during a request.
+    eventually("an attempt fails", lambda: at_ann.this() and kept.error)
+    start(cluster, "bo", "--role", "worker", "--client-port", bo.client.rpartition(":")[2])
+    eventually("the error is over", lambda: at_ann.this() and not kept.error)
+    # A node refuses this unless it has the instance.
+    at_bo.end_maintenance("db-81")
+
+
+def test_a_kept_lease_outlives_a_plain_one_and_notices_its_end(start_led: Any) -> None:
+    _, client = start_led("ann")
+    follow = client.follow_consistent()
+    expect(follow, "complete")
+    kept, revoked, plain = client.keep_lease(3), client.keep_lease(3), client.grant_lease(3)
+    client.revoke_lease(revoked.id)
+    client.put_consistent("kept", "", lease=kept.id)
+    client.put_consistent("plain", "", lease=plain.id)
+    expect(follow, "+kept +plain -plain")
+    kept.release()
+    expect(follow, "-kept")
+    follow.close()
+    revoked.lost()
+    with pytest.raises(dui.Problem) as refused:
+        revoked.release()
+    assert refused.value.code == "unknown_lease"
+
+
+def test_addresses_are_completed_and_tried_in_their_order(from_env: Any) -> None:
+    for addresses, port, first in [
+        ("", "", "http://127.0.0.1:7777"),
+        (" , ", "9", "http://127.0.0.1:9"),
+        ("https://a.example/, b:1,", "x", "https://a.example:7777"),
+        ("fd00::7,http://[::1],c", "9", "http://[fd00::7]:9"),
+    ]:
+        with from_env(DUI_ADDR=addresses, DUI_CLIENT_PORT=port) as client:
+            assert client.address == first
+
+
+def test_the_token_is_found_in_a_file_unless_a_variable_has_it(from_env: Any, tmp_path: pathlib.Path) -> None:
+    text, file = "# ours\r\nread:ann:00\r\n secret # new\r\n", tmp_path / "token"
+    for saved, token, sent in [
+        (text.encode("utf-8-sig"), "", "Bearer secret"),
+        (text.encode("utf-16"), "", "Bearer secret"),
+        (text.encode(), "other", "Bearer other"),
+        (b"read:ann:00\n", "", None),
+    ]:
+        file.write_bytes(saved)
+        with (
+            Impostor(body=b"{}") as node,
+            from_env(DUI_ADDR=node.address, DUI_TOKEN=token, DUI_TOKEN_FILE=file) as client,
+        ):
+            client.probe()
+            assert node.requests[0][3]["authorization"] == sent
+
+
+def test_an_error_names_its_variable(from_env: Any) -> None:
+    for name, value in [
+        ("DUI_ADDR", "7778"),
+        ("DUI_TOKEN", "two words"),
+        ("DUI_TOKEN_FILE", "/nonexistent/token"),
+        ("DUI_TOKEN_FILE", "/dev/zero"),
+        ("DUI_CA_FILE", "/dev/null"),
+        ("DUI_CLIENT_CERT", "/dev/null"),
+    ]:
+        with pytest.raises(dui.BadEnvironment, match=rf"^{name}\b"):
+            from_env(**{name: value})
+
+
+def test_keys_are_browsed_and_the_cluster_is_monitored(start_led: Any) -> None:
+    (ann,), client = start_led("ann")
+    lease = client.grant_lease(60)
+    for key in ["a/b/c", "a/d", "a/d", "e"]:
+        client.put(key, "")
+        client.put_consistent(key, "", lease=lease.id)
+    for keys in [client.shared_keys, client.consistent_keys]:
+        assert keys("a/", separator="/") == dui.KeyPage(["a/d"], ["a/b/"], None)
+        assert keys("a/", contains="C").keys == ["a/b/c"]
+        assert keys("a/", cursor=keys("a/", limit=1).cursor).keys == ["a/d"]
+    assert client.count_shared("a/").count == client.count_consistent("a/", stale=True).count == 2
+    (newest,) = client.versions("a/d", limit=1).versions
+    assert [it.version for it in client.versions("a/d", before=newest.revision).versions] == [1]
+    assert client.versions("none") is None
+    assert client.lease(lease.id).keys == ["a/b/c", "a/d", "e"]
+    eventually("the size is known", lambda: client.health_report().store)
+    eventually("the leader is noted", lambda: "leader" in [it.kind for it in client.timeline().events])
+    assert [it.name for it in client.lag().managers] == ["ann"]
+    assert [it.url for it in client.endpoints("ann").endpoints] == [f"http://{ann.client}"]
+    assert client.endpoints(role="worker").endpoints == []
+
+
+def test_tokens_and_hosts_of_a_protected_cluster_come_and_go(start: Any, from_env: Any, tmp_path: pathlib.Path) -> None:
+    cluster, home, flags = new_cluster(), tmp_path / "ann", ["--bind", "127.0.0.1", "--discovery", "none", "--data-dir"]
+    ann = start(cluster, "ann", *flags, home, command="init")
+    with from_env(
+        DUI_ADDR=f"https://{ann.client}", DUI_CA_FILE=home / "ca.pem", DUI_TOKEN_FILE=home / "local.token"
+    ) as client:
+        eventually("the first host is listed", lambda: served(client.hosts).hosts)
+        assert client.protection().tls
+        token = client.create_token("app", "read", prefixes=["a/"], services=["web"], ttl=60)
+        assert token.token and token.expires_at and (token.prefixes, token.services) == (["a/"], ["web"])
+        assert "app" in [it.name for it in client.tokens().tokens]
+        assert client.revoke_token("app").steps_left == client.rollout().steps_left == 0
+        assert "app" not in [it.name for it in client.tokens().tokens]
+        invitation = client.invite(ttl=60, uses=2, tls_names=["bo.example"])
+        assert (invitation.uses, invitation.tls_names) == (2, ["bo.example"])
+        assert invitation.id in [it.id for it in client.invitations().invitations]
+        start(cluster, "bo", *flags, tmp_path / "bo", invitation.token, command="join")
+        assert client.revoke_invitation(invitation.id).used == 1
+        assert [it.invitation for it in client.expel("bo").expelled] == [invitation.id]
