@@ -60,14 +60,6 @@ async fn instances(follow: &mut ServicesFollow, expected: &str) {
     }
 }
 
-/// Skips puts. An instance also changes while its node is suspect, or has a namesake.
-async fn deletion(follow: &mut ServicesFollow) {
-    while let Update::Put(_) = served(async || follow.next().await).await {
-        instances(follow, "complete").await;
-    }
-    instances(follow, "complete").await;
-}
-
 /// Puts each `+KEY` and deletes each `-KEY`, in one revision, which it returns.
 async fn write(client: &Client, changes: &str) -> u64 {
     let success = changes.split(' ').map(|it| match it.split_at(1) {
@@ -146,6 +138,10 @@ async fn followers_go_on_at_another_node_and_a_kept_instance_returns_with_its_ow
     entries(&mut keys, "complete").await;
     instances(&mut webs, "complete").await;
     let kept = at_bo
+        .keep_instance(&Registration::new("db", 81))
+        .await
+        .unwrap();
+    let web = at_ann
         .keep_instance(&Registration::new("web", 80))
         .await
         .unwrap();
@@ -155,15 +151,13 @@ async fn followers_go_on_at_another_node_and_a_kept_instance_returns_with_its_ow
     write(&at_ann, "+a").await;
     write(&at_ann, "-a").await;
     entries(&mut keys, "+a -a").await;
-    // Otherwise the instance outlives its node for 30 s.
-    at_ann.forget("bo", true).await.unwrap();
-    deletion(&mut webs).await;
+    drop(web);
+    instances(&mut webs, "-web-80 complete").await;
     until(async || kept.error().is_some()).await;
     let _bo = start_for(&at_bo, &cluster, &["--role", "worker"]);
-    instances(&mut webs, "+web-80 complete").await;
     until(async || kept.error().is_none()).await;
-    drop(kept);
-    deletion(&mut webs).await;
+    // A node refuses this unless it has the instance.
+    at_bo.end_maintenance("db-81").await.unwrap();
 }
 
 #[tokio::test]
