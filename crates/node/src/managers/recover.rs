@@ -26,6 +26,8 @@ const ELECTION_MAX: Duration = Duration::from_secs(4);
 /// The longest time to wait for the result of an operator's command, after the manager has
 /// accepted the command.
 const WAIT_MAX: Duration = Duration::from_secs(10);
+/// How long a restore waits until a node that has just started knows its peers.
+const SEARCH_MAX: Duration = Duration::from_secs(4);
 /// The interval at which an operator's command is retried, or is polled for completion.
 const LOOK: Duration = Duration::from_millis(50);
 
@@ -109,12 +111,15 @@ impl Handle {
         // They come first, because a restore cannot be repeated once the cluster exists. But they
         // must not get into a cluster that is going to refuse this backup.
         let is_ours = self.this().await.is_ok_and(|it| it.cluster == backup.name);
-        if is_ours && self.is_only_manager().await {
+        if is_ours && !shared.is_empty() && self.is_only_manager().await {
             self.merge_shared(mem::take(&mut shared)).await?;
         }
         let order = Order::Restore(Box::new(backup));
         let new_cluster = self.order(order, new_cluster).await??;
-        self.merge_shared(shared).await?;
+        self.merge_shared(shared).await.map_err(|NotDone { code, why }| {
+let why = format!("{why}. The cluster is created without some of them: restore again with empty data directories");
+NotDone { code, why }
+})?;
         self.leads(new_cluster).await
     }
 
@@ -201,12 +206,18 @@ impl Handle {
             it.role == Role::Manager
                 && matches!(it.state, MemberState::Alive | MemberState::Suspect)
         };
-        self.has_entries_of_peers().await.is_ok_and(|has| has)
-            && self.is_learning_members().await.is_ok_and(|learns| !learns)
-            && self
-                .members()
-                .await
-                .is_ok_and(|all| all.iter().filter(runs).count() == 1)
+        let began = Instant::now();
+        while !(self.has_entries_of_peers().await.is_ok_and(|has| has)
+            && self.is_learning_members().await.is_ok_and(|learns| !learns))
+        {
+            if began.elapsed() > SEARCH_MAX {
+                return false;
+            }
+            sleep(LOOK).await;
+        }
+        self.members()
+            .await
+            .is_ok_and(|all| all.iter().filter(runs).count() == 1)
     }
 
     /// Refuses consistent entries of this size if the new cluster would be full from its start.
