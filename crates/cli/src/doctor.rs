@@ -74,7 +74,8 @@ async fn asked(
     Ok(Some(client.doctor(&join).await?))
 }
 
-/// `None` unless a context names the node. Whoever passes the settings of a node means this host.
+/// `None` unless a context or an outer command names the node. Whoever passes the settings
+/// of a node means this host.
 fn of_context(args: &DoctorArgs) -> Result<Option<Ask>, Failure> {
     let context = args.context.clone().filter(|it| !it.is_empty());
     let means_host = args.config.is_some()
@@ -83,6 +84,7 @@ fn of_context(args: &DoctorArgs) -> Result<Option<Ask>, Failure> {
             .names()
             .any(|it| !["join", "token-file"].contains(&it));
     let is_meant = context.is_some()
+        || ask::inherited("DUI_ADDR").is_some()
         || !means_host && ask::given(&args.address).is_empty() && chosen(None)?.is_some();
     Ok(is_meant.then(|| Ask {
         address: args.address.clone(),

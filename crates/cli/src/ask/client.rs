@@ -15,7 +15,7 @@ use dui_api::{BadTls, Tls};
 use dui_client::{Client, SelfInfo};
 use zeroize::Zeroizing;
 
-use super::heritage;
+use super::heir;
 use super::login::Login;
 use crate::args::{Address, Ask};
 use crate::context::chosen;
@@ -49,11 +49,11 @@ impl Target {
     /// Decides which nodes a command uses. An address from `--addr` has priority over a context. A
     /// flag for a token or for TLS has priority over the same setting in the context.
     fn of(ask: &Ask) -> Result<Self, Failure> {
-        let is_heir = heritage::applies_to(ask);
+        let is_heir = heir::applies_to(ask, &given(&ask.address));
         let ask = &if is_heir {
             ask.clone()
         } else {
-            heritage::renounced(ask.clone())
+            heir::renounced(ask.clone())
         };
         let mut addresses = given(&ask.address);
         let name = ask.context.as_deref().filter(|name| !name.is_empty());
@@ -85,18 +85,18 @@ impl Target {
                     *given = kept.map(PathBuf::into_os_string);
                 }
             }
-            if let (None, Some(path)) = (&token, context.token_file) {
+            if let (None, Some(path), false) = (&token, context.token_file, is_heir) {
                 token = Some(token::of_file(&path)?);
                 token_file = Some(path);
             }
         }
         let mut found = match token {
             Some(token) => Some((token, token_file)),
-            None => token::of_variables(heritage::own)?,
+            None => token::of_variables(heir::own)?,
         };
         let login = Login::of(ask, found.is_some()).filter(|_| !has_token_flag);
         if is_heir && found.is_none() && login.is_none() {
-            found = token::of_variables(heritage::inherited)?;
+            found = token::of_variables(heir::inherited)?;
         }
         let (token, token_file) = found.unzip();
         Ok(Self {
@@ -229,15 +229,7 @@ async fn with_neighbours(first: Client, at: &Address) -> Result<Client, Failure>
 /// Creates a client for exactly one node. It is for commands that change that particular node, such
 /// as `dui leave`.
 pub(crate) fn client_of_one(ask: &Ask) -> Result<Client, Failure> {
-    let mut ask = ask.clone();
-    // The list of an outer command does not say which node is meant.
-    if ask.address.addr.len() > 1
-        && is_variable(&ask.address)
-        && heritage::inherited("DUI_ADDR").is_some()
-    {
-        ask.address.addr.clear();
-    }
-    let mut target = Target::of(&ask)?;
+    let mut target = Target::of(ask)?;
     if target.addresses.len() > 1 {
         return Err(Failure::usage(format!(
             "this command is for one node, and {} addresses are set: pass --addr with the one that \
@@ -249,6 +241,18 @@ pub(crate) fn client_of_one(ask: &Ask) -> Result<Client, Failure> {
         target.addresses.push(local::usual());
     }
     target.client()
+}
+
+/// The same for the node that owns an instance. The list of an outer command does not name it.
+pub(crate) fn client_of_owner(ask: &Ask) -> Result<Client, Failure> {
+    let mut ask = ask.clone();
+    if ask.address.addr.len() > 1
+        && is_variable(&ask.address)
+        && heir::applies_to(&ask, &given(&ask.address))
+    {
+        ask.address.addr.clear();
+    }
+    client_of_one(&ask)
 }
 
 /// Creates a client for the nodes at these addresses, with this token and these

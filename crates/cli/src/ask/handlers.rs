@@ -51,15 +51,14 @@ pub(super) async fn run(command: &str, args: &WatchArgs) -> Result<(), Failure> 
     // One run gets the whole present state.
     let (mut open, mut gathers) = (true, complete);
     while open || !waiting.is_empty() || !running.is_empty() {
-        let most = if args.window.is_zero() && !gathers {
+        let most = if args.window.is_zero() {
             1
         } else {
             TOGETHER_MAX
         };
-        let may_run = waiting.len() >= if gathers && open { most } else { 1 };
-        let may_run = may_run && running.len() < args.parallel;
+        let may_run = !gathers && !waiting.is_empty() && running.len() < args.parallel;
         tokio::select! {
-            event = events.recv(), if open && waiting.len() < most => match event {
+            event = events.recv(), if open && (gathers || waiting.len() < most) => match event {
                 Some(event) => {
                     if waiting.is_empty() {
                         due = Instant::now() + args.window;
@@ -67,6 +66,8 @@ pub(super) async fn run(command: &str, args: &WatchArgs) -> Result<(), Failure> 
                     gathers &= event.kind() != "complete";
                     waiting.push(event);
                 }
+                // A script must not take a part of the present state for the whole.
+                None if gathers => break,
                 None => open = false,
             },
             () = sleep_until(due), if may_run => {

@@ -1,22 +1,16 @@
 //! Heritage: the variables with which a user's command reaches the same cluster with the same rights.
-//!
-//! One more variable lists them, each with a digest of its value. So a dui inside that command tells
-//! them from those that the user has set, and takes no inherited secret to another address.
 
-use std::env;
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::fs::File;
 use std::path::{Path, PathBuf, absolute};
 
-use dui_api::trust::{MANAGER_NAME, id_of};
+use dui_api::trust::MANAGER_NAME;
 use dui_client::Client;
 use tokio::process::Command;
 
-use super::client::{Target, given};
-use crate::args::Ask;
+use super::client::Target;
+use super::heir::{INHERITED, mark, own};
 use crate::{context, local, token};
-
-const INHERITED: &str = "DUI_INHERITED";
 
 /// Variables to set. One without a value is removed.
 pub(crate) struct Heritage(Vec<(&'static str, Option<OsString>)>);
@@ -60,7 +54,9 @@ impl Heritage {
             let is_own = own(name).is_some_and(|it| whole(&it) == *value || Some(it) == *value);
             Some(mark(
                 name,
-                value.as_ref().filter(|_| !is_own || *name == "DUI_ADDR")?,
+                value
+                    .as_ref()
+                    .filter(|_| !is_own || ["DUI_ADDR", "DUI_CONTEXT"].contains(name))?,
             ))
         });
         let marks = Vec::from_iter(marks).join(",");
@@ -78,53 +74,6 @@ impl Heritage {
     }
 }
 
-fn mark(name: &str, value: &OsStr) -> String {
-    format!("{name}={}", id_of(value.as_encoded_bytes()))
-}
-
-/// The value of a variable, if an outer dui has set it.
-pub(super) fn inherited(name: &str) -> Option<OsString> {
-    let marks = env::var(INHERITED).ok()?;
-    env::var_os(name).filter(|value| marks.split(',').any(|it| it == mark(name, value)))
-}
-
-/// The value of a variable, if the user has set it.
-pub(super) fn own(name: &str) -> Option<OsString> {
-    token::variable(name).filter(|_| inherited(name).is_none())
-}
-
-/// Whether `ask` is for the nodes of an outer dui.
-pub(super) fn applies_to(ask: &Ask) -> bool {
-    let outer = inherited("DUI_ADDR")
-        .and_then(|it| it.into_string().ok())
-        .unwrap_or_default();
-    let addresses = given(&ask.address);
-    let context = ask
-        .context
-        .as_deref()
-        .filter(|it| !it.is_empty())
-        .map(OsString::from);
-    !addresses.is_empty()
-        && addresses
-            .iter()
-            .all(|it| outer.split(',').any(|outer| outer == it))
-        && context == inherited("DUI_CONTEXT")
-}
-
-/// `ask` without the inherited context and files.
-pub(super) fn renounced(mut ask: Ask) -> Ask {
-    ask.context
-        .take_if(|it| inherited("DUI_CONTEXT").is_some_and(|outer| outer == **it));
-    for (name, file) in [
-        ("DUI_CA_FILE", &mut ask.address.ca_file),
-        ("DUI_CLIENT_CERT", &mut ask.address.client_cert),
-        ("DUI_CLIENT_KEY", &mut ask.address.client_key),
-    ] {
-        file.take_if(|it| inherited(name).as_ref() == Some(it));
-    }
-    ask
-}
-
 /// The command may change its directory.
 fn whole(path: impl AsRef<Path>) -> Option<OsString> {
     absolute(path).ok().map(PathBuf::into_os_string)
@@ -132,7 +81,7 @@ fn whole(path: impl AsRef<Path>) -> Option<OsString> {
 
 /// Whether another process can read the same there.
 fn is_lasting(path: &Path) -> bool {
-    path.is_file()
+    path.metadata().is_ok_and(|it| it.file_type().is_file())
         && !["/dev/stdin", "/dev/fd", "/proc"]
             .iter()
             .any(|it| path.starts_with(it))

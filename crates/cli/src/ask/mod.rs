@@ -15,6 +15,7 @@ mod expel;
 mod export;
 mod follow;
 mod handlers;
+mod heir;
 mod held;
 mod heritage;
 mod history;
@@ -50,7 +51,7 @@ mod why;
 
 pub(crate) use access::{ca, create_token, invite, revoke_token, tokens};
 pub(crate) use acts::{forget, health, leave};
-pub(crate) use client::{client, client_at, client_of_one, given};
+pub(crate) use client::{client, client_at, client_of_one, client_of_owner, given};
 pub(crate) use consistent::compact;
 pub(crate) use endpoints::endpoints;
 #[cfg(feature = "measure")]
@@ -59,6 +60,7 @@ pub(crate) use entries::{delete, get, list, put};
 pub(crate) use events::{event, events};
 pub(crate) use expel::expel;
 pub(crate) use export::export;
+pub(crate) use heir::inherited;
 pub(crate) use held::{elect, lock};
 pub(crate) use heritage::Heritage;
 pub(crate) use history::history;

@@ -90,7 +90,7 @@ pub(crate) fn context(command: ContextCommand) -> Result<(), Failure> {
 pub(crate) async fn ca_file(name: &str, client: &Client) -> Option<PathBuf> {
     let (_, context) = chosen(Some(name)).ok()??;
     let file = ca_beside(&context.token_file?);
-    if !file.exists() {
+    if fs::File::open(&file).is_err() {
         save(&file, client.protection().await.ok()?.ca?.as_bytes()).ok()?;
     }
     Some(file)

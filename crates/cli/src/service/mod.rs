@@ -9,7 +9,7 @@ use std::time::Duration;
 use dui_client::{Instance, Registration, ServiceCheck};
 
 use crate::args::{InstanceArgs, ServiceCommand};
-use crate::ask::client_of_one;
+use crate::ask::client_of_owner;
 use crate::failure::Failure;
 use crate::screen::Screen;
 use crate::text::Text;
@@ -24,31 +24,34 @@ pub(crate) async fn service(command: ServiceCommand) -> Result<u8, Failure> {
         }
         ServiceCommand::Register(args) => {
             let registration = registration(&args.instance, args.deregister_after);
-            let instance = client_of_one(&args.instance.ask)?
+            let instance = client_of_owner(&args.instance.ask)?
                 .register(&registration)
                 .await?;
             (instance, args.json, Some("is registered"))
         }
         ServiceCommand::Deregister(own) => {
-            let instance = client_of_one(&own.ask)?.deregister(&own.id).await?;
+            let instance = client_of_owner(&own.ask)?.deregister(&own.id).await?;
             (instance, own.json, Some("is removed"))
         }
         ServiceCommand::Maintenance(args) if args.off => {
-            let instance = client_of_one(&args.own.ask)?
+            let instance = client_of_owner(&args.own.ask)?
                 .end_maintenance(&args.own.id)
                 .await?;
             (instance, args.own.json, Some("is out of maintenance"))
         }
         ServiceCommand::Maintenance(args) => {
             let (client, reason) = (
-                client_of_one(&args.own.ask)?,
+                client_of_owner(&args.own.ask)?,
                 args.reason.unwrap_or_default(),
             );
             let instance = client.begin_maintenance(&args.own.id, &reason).await?;
             (instance, args.own.json, Some("is in maintenance"))
         }
         ServiceCommand::Heartbeat(args) => {
-            let (client, note) = (client_of_one(&args.own.ask)?, args.note.unwrap_or_default());
+            let (client, note) = (
+                client_of_owner(&args.own.ask)?,
+                args.note.unwrap_or_default(),
+            );
             let instance = client.heartbeat(&args.own.id, &args.status, &note).await?;
             (instance, args.own.json, None)
         }

@@ -19,7 +19,7 @@ use tokio::time::{sleep, timeout};
 
 use super::list::place;
 use crate::args::{Ask, ServiceRunArgs};
-use crate::ask::client_of_one;
+use crate::ask::client_of_owner;
 use crate::exec::{End, Group};
 use crate::failure::Failure;
 use crate::signals::{Children, Signals};
@@ -47,7 +47,7 @@ pub(super) async fn run(args: &ServiceRunArgs, registration: Registration) -> Re
         ));
     }
     let mut signals = Signals::install(Children::Server)?;
-    let client = client_of_one(&args.instance.ask)?;
+    let client = client_of_owner(&args.instance.ask)?;
     let host = registration.address.as_deref().unwrap_or("127.0.0.1");
     if accepts(host, registration.port).await {
         let place = place(host, registration.port);
@@ -126,7 +126,8 @@ async fn keep_listed(
                 || error.is(Code::NoToken)
                 || matches!(error, Error::Untrusted { .. })
             {
-                client = client_of_one(ask).unwrap_or(client);
+                let is_same = |new: &Client| new.address() == client.address();
+                client = client_of_owner(ask).ok().filter(is_same).unwrap_or(client);
             }
             let text = format!("cannot register, and keeps trying: {error}");
             if text != told {

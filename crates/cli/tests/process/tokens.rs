@@ -260,6 +260,7 @@ fn an_inherited_token_goes_to_no_other_address_and_yields_to_the_users_own() {
         ("", "$BIN put a 1", true),
         ("", "$BIN lock b -- $BIN put a 1", true),
         ("", "$BIN put a 1 --addr $BO", false),
+        ("", "$BIN doctor --addr $BO | grep -q CHECK", false),
         ("", "DUI_ADDR=$BO $BIN put a 1", false),
         ("", "DUI_TOKEN_FILE=reader $BIN put a 1", false),
         ("reader", "$BIN put a 1", false),
