@@ -115,6 +115,10 @@ class Hosts(Story):
                     self.assertRegex(out.read_text(), f"role +{role}")
                     self.assertEqual(town.dui(manager.host, "list", key, "--keys-only").split(),
                                      [f"{key}/dui", f"{key}/python"], out.read_text())
+        other = self.stage.dir / "other.token"
+        other.write_text(town.new_token(manager.host, "other", "--prefix", "elsewhere"))
+        words = ["elsewhere", "--context", "prod", "--token-file", other, "--", self.stage.binary, "rights"]
+        self.assertIn("elsewhere", town.dui(self.laptop, "lock", *words))
 
     def test_a_worker_is_expelled_under_load_while_a_node_is_down_and_the_leader_is_killed(self) -> None:
         *managers, down, stolen = self.begin(3, 2)
