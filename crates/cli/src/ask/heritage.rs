@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::fs::File;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf, absolute};
 
 use dui_api::trust::MANAGER_NAME;
@@ -81,7 +82,12 @@ fn whole(path: impl AsRef<Path>) -> Option<OsString> {
 
 /// Whether another process can read the same there.
 fn is_lasting(path: &Path) -> bool {
-    path.metadata().is_ok_and(|it| it.file_type().is_file())
+    let is_file = match path.metadata() {
+        Ok(found) => found.file_type().is_file(),
+        // The command then reports the error of the disk.
+        Err(error) => error.kind() != ErrorKind::NotFound,
+    };
+    is_file
         && !["/dev/stdin", "/dev/fd", "/proc"]
             .iter()
             .any(|it| path.starts_with(it))
