@@ -90,6 +90,7 @@ class Hosts(Story):
         for node in manager, worker:
             self.town.until("the service", lambda node=node: "db" in self.town.dui(node.host, "services"))
         self.fails("may not write", worker.host, "put", "a", "b")
+        self.fails("has no token", manager.host, "rights", env=["DUI_TOKEN_FILE=/dev/null"])
         self.fails("token|may not", worker.host, "get", "secret", "--consistent")
         for command in ("invite",), ("token", "list"), ("expel", manager.name):
             self.fails("on a manager", worker.host, *command)

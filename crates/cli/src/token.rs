@@ -47,6 +47,15 @@ pub(crate) fn of_variables(
         .map(|token| (token, Some(path))))
 }
 
+/// The file in `DUI_TOKEN_FILE`, if it is empty.
+pub(crate) fn empty_file() -> Option<PathBuf> {
+    let path = PathBuf::from(variable("DUI_TOKEN_FILE")?);
+    match path.metadata() {
+        Ok(found) if found.len() > 0 => None,
+        _ => Some(path),
+    }
+}
+
 pub(crate) fn variable(name: &str) -> Option<OsString> {
     std::env::var_os(name).filter(|value| !value.is_empty())
 }

@@ -34,7 +34,7 @@ pub(super) struct Target {
     /// The files for TLS.
     pub(super) at: Address,
     pub(super) token: Option<Secret>,
-    /// The file that `token` is from.
+    /// The file that `token` is from. Without a token, an empty file that should have had one.
     pub(super) token_file: Option<PathBuf>,
     /// The name of the context that the addresses are from.
     pub(super) context: Option<String>,
@@ -99,11 +99,12 @@ impl Target {
             found = token::of_variables(heir::inherited)?;
         }
         let (token, token_file) = found.unzip();
+        let token_file = token_file.unwrap_or_else(token::empty_file);
         Ok(Self {
             addresses,
             at,
             token,
-            token_file: token_file.flatten(),
+            token_file,
             context: name,
             is_redirected,
             login,
@@ -123,6 +124,8 @@ impl Target {
             && let Some(home) = local::home(address)
         {
             if !self.has_secret() && is_unset(&self.at.client_cert) {
+                // A failed `dui token create >FILE` must not give a job the rights of the host.
+                self.token_file.as_deref().map(token::of_file).transpose()?;
                 self.token = Some(home.token().map_err(Failure::failed)?);
                 self.token_file = home.own_token_file();
             }
