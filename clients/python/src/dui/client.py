@@ -726,7 +726,7 @@ class Api(Access, Browsing, Monitoring):
 
     @both
     async def backup(self) -> bytes:
-        """A backup of everything on which the managers have agreed, for `restore`.
+        """A backup of the managers' state and of the shared entries, for `restore`.
 
         Any node can make it. A majority of the managers confirms that it is up to date.
         If it has more than 64 MiB, use the command `dui backup`.
