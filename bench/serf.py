@@ -12,6 +12,8 @@ import time
 from tests.harness import crowd, lab, verdict
 
 WITHIN_S = 90
+# An agent that has missed a join learns of it at a full exchange, every 90 s among 100 agents.
+JOIN_S = 280
 
 
 class Agents:
@@ -36,15 +38,15 @@ class Agents:
             self.logs.append(bytearray())
             self.live[number] = self.show.spawn(self.crowd.command(number, f"-encrypt={self.key}"), out=pipe)
         for number in self.live:
-            self.all_log(f"EventMemberJoin: n{number} ")
+            self.all_log(f"EventMemberJoin: n{number} ", JOIN_S)
 
-    def all_log(self, text: str) -> float:
+    def all_log(self, text: str, within_s: float = WITHIN_S) -> float:
         """Waits until each live agent has logged this text. Returns that time."""
-        wanted, deadline = text.encode(), time.monotonic() + WITHIN_S
+        wanted, deadline = text.encode(), time.monotonic() + within_s
         missing = {number for number in self.live if wanted not in self.logs[number]}
         while missing:
             if time.monotonic() > deadline:
-                raise lab.FellShort(f"after {WITHIN_S} s, {len(missing)} agents of Serf have not logged {text!r}")
+                raise lab.FellShort(f"after {within_s} s, {len(missing)} agents of Serf have not logged {text!r}")
             for pipe, _ in self.pipes.select(1):
                 said = os.read(pipe.fd, 1 << 16)
                 self.logs[pipe.data] += said
