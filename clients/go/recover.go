@@ -68,7 +68,7 @@ func recoverBy[T any](ctx context.Context, c *Client, query url.Values) (T, erro
 	return do[T](ctx, c, call{method: http.MethodPost, path: path}, operateTimeout)
 }
 
-// Backup returns a backup of everything on which the managers have agreed, for Restore.
+// Backup returns a backup of the managers' state and of the shared entries, for Restore.
 // Any node can make it. A majority of the managers confirms that it is up to date. If it
 // has more than 64 MiB, use the command "dui backup".
 func (c *Client) Backup(ctx context.Context) ([]byte, error) {
