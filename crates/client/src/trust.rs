@@ -59,13 +59,22 @@ impl Trust {
         // Do not show the error of the parser, because it might contain a part of
         // the key.
         let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| {
-            bad("there is no key: expected PEM text that begins with BEGIN PRIVATE KEY, without a password")
+            bad(
+                "there is no key: expected PEM text that begins with BEGIN PRIVATE KEY, without a \
+                 password",
+            )
         })?;
         let identity = CertifiedKey::from_der(chain, key, self.0.crypto_provider());
         let identity = identity.map_err(|why| {
             bad(match why {
-                rustls::Error::InconsistentKeys(_) => "the key does not match the first certificate: give the two files that were made together, with the client's own certificate first".into(),
-                rustls::Error::InvalidCertificate(why) => format!("the certificate cannot be used ({why})"),
+                rustls::Error::InconsistentKeys(_) => {
+                    "the key does not match the first certificate: give the two files that were \
+                     made together, with the client's own certificate first"
+                        .into()
+                }
+                rustls::Error::InvalidCertificate(why) => {
+                    format!("the certificate cannot be used ({why})")
+                }
                 why => format!("the key cannot be used ({why})"),
             })
         })?;
@@ -171,10 +180,15 @@ fn certificate(why: &CertificateError) -> String {
         // certificate, and this CA has the same name as a trusted CA. This is common if the same
         // program has created both CAs.
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            "this client does not know the authority that has signed the node's certificate: pass the authority's certificate (--ca-file or DUI_CA_FILE)".into()
+            "this client does not know the authority that has signed the node's certificate: pass \
+             the authority's certificate (--ca-file or DUI_CA_FILE)"
+                .into()
         }
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
-            format!("{why}: use a name that is in the certificate, or create a certificate for this name")
+            format!(
+                "{why}: use a name that is in the certificate, or create a certificate for this \
+                 name"
+            )
         }
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
             "the node's certificate has expired: renew it on the node".into()
@@ -183,10 +197,14 @@ fn certificate(why: &CertificateError) -> String {
             "the node's certificate is not valid yet: compare the clocks of both hosts".into()
         }
         other if cause(other) == Some(&webpki::Error::CaUsedAsEndEntity) => {
-            "the node's certificate is self-signed or that of an authority, and this client does not have it: pass this very certificate (--ca-file or DUI_CA_FILE)".into()
+            "the node's certificate is self-signed or that of an authority, and this client does \
+             not have it: pass this very certificate (--ca-file or DUI_CA_FILE)"
+                .into()
         }
         other if cause(other) == Some(&webpki::Error::UnsupportedCertVersion) => {
-            "the node's certificate is of X.509 version 1: create one of version 3, with a subjectAltName".into()
+            "the node's certificate is of X.509 version 1: create one of version 3, with a \
+             subjectAltName"
+                .into()
         }
         other => format!("the node's certificate cannot be used ({other})"),
     }

@@ -206,7 +206,12 @@ pub(crate) async fn revoke_token(args: RevokeArgs) -> Result<(), Failure> {
 
 pub(crate) async fn ca(ask: &Ask) -> Result<(), Failure> {
     let ca = client(ask)?.protection().await?.ca;
-    let ca = ca.ok_or_else(|| Failure::failed("only a cluster of \"dui init\" has an authority of its own: use the one that has signed --tls-cert"))?;
+    let ca = ca.ok_or_else(|| {
+        Failure::failed(
+            "only a cluster of \"dui init\" has an authority of its own: use the one that has \
+             signed --tls-cert",
+        )
+    })?;
     let is_pem = |it: char| it.is_ascii_graphic() || it == ' ' || it == '\n';
     let text = if ca.chars().all(is_pem) {
         ca.lines().map(Text::line).collect()

@@ -68,10 +68,18 @@ async fn follow(
 ) -> Result<Rollout, Failure> {
     let (mut said, mut until) = (String::new(), Instant::now() + PATIENCE);
     loop {
-        let rollout = patiently(async || client.rollout().await).await.map_err(|error| {
-            let Failure { code, text } = error.into();
-            Failure { code, text: format!("{text}\nthe managers change the key by themselves: repeat this command to see how far they are") }
-        })?;
+        let rollout = patiently(async || client.rollout().await)
+            .await
+            .map_err(|error| {
+                let Failure { code, text } = error.into();
+                Failure {
+                    code,
+                    text: format!(
+                        "{text}\nthe managers change the key by themselves: repeat this command \
+                         to see how far they are"
+                    ),
+                }
+            })?;
         let mut line = match (rollout.steps_left, rollout.waiting.is_empty()) {
             (0, true) => "the cluster key is changed",
             (0, false) => "removing the old cluster key",

@@ -28,7 +28,12 @@ pub(crate) async fn backup(args: BackupArgs) -> Result<(), Failure> {
     }
     let to_stdout = args.file.as_os_str() == "-";
     if args.secrets {
-        let home = home(client(&args.ask)?.address()).ok_or_else(|| Failure::failed("the secrets never travel to a client: run this on the host of a running manager of \"dui init\" or \"dui join\", without a context"))?;
+        let home = home(client(&args.ask)?.address()).ok_or_else(|| {
+            Failure::failed(
+                "the secrets never travel to a client: run this on the host of a running manager \
+                 of \"dui init\" or \"dui join\", without a context",
+            )
+        })?;
         let text = dui::host::saved_secrets(&home.dir).map_err(Failure::failed)?;
         if to_stdout {
             return Ok(screen.write(text.as_bytes())?);

@@ -51,7 +51,11 @@ fn instance(table: &DeValue<'_>, earlier: &[Definition]) -> Result<Definition, S
 /// PID 1 reaps every child, so the exit codes would be lost.
 pub(super) fn check_commands(it: &Definition) -> Result<(), String> {
     if std::process::id() == 1 && it.checks.iter().any(|check| check.command.is_some()) {
-        return Err("a node that checks by a command cannot be the first process of a container: use docker run --init".into());
+        return Err(
+            "a node that checks by a command cannot be the first process of a container: use \
+             docker run --init"
+                .into(),
+        );
     }
     Ok(())
 }

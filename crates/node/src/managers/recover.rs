@@ -116,10 +116,15 @@ impl Handle {
         }
         let order = Order::Restore(Box::new(backup));
         let new_cluster = self.order(order, new_cluster).await??;
-        self.merge_shared(shared).await.map_err(|NotDone { code, why }| {
-let why = format!("{why}. The cluster is created without some of them: restore again with empty data directories");
-NotDone { code, why }
-})?;
+        self.merge_shared(shared)
+            .await
+            .map_err(|NotDone { code, why }| {
+                let why = format!(
+                    "{why}. The cluster is created without some of them: restore again with empty \
+                     data directories"
+                );
+                NotDone { code, why }
+            })?;
         self.leads(new_cluster).await
     }
 

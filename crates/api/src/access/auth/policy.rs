@@ -172,13 +172,17 @@ impl Policy {
                 let known = tokens.find_certificate(name).map(Principal::Token);
                 known.ok_or_else(|| {
                     let detail = format!(
-                        "this node does not know the certificate of '{name}': add the line role:{name}:cert to the node's token file, or use a token"
+                        "this node does not know the certificate of '{name}': add the line \
+                         role:{name}:cert to the node's token file, or use a token"
                     );
                     Refusal::new(Code::UnknownCertificate, detail)
                 })
             }
             (Self::Tokens(tokens), None, None) => {
-                let mut detail = "this node requires a token in the header \"Authorization: Bearer TOKEN\": for a dui command, pass the token's file with --token-file or DUI_TOKEN_FILE".to_owned();
+                let mut detail = "this node requires a token in the header \"Authorization: \
+                                  Bearer TOKEN\": for a dui command, pass the token's file with \
+                                  --token-file or DUI_TOKEN_FILE"
+                    .to_owned();
                 if tokens.take_certificates() {
                     detail += "; or pass a client certificate with --client-cert and --client-key";
                 }

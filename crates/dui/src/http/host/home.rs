@@ -124,7 +124,13 @@ impl Home {
                 "it does not belong to the user of the node",
             )),
         });
-        read.map_err(|why| format!("cannot read {}: {why}: run this command as the user of the node or with sudo, or pass a token of \"dui token create\" with --token-file", path.display()))
+        read.map_err(|why| {
+            format!(
+                "cannot read {}: {why}: run this command as the user of the node or with sudo, or \
+                 pass a token of \"dui token create\" with --token-file",
+                path.display()
+            )
+        })
     }
 }
 

@@ -96,7 +96,12 @@ impl Papers {
             .read_to_end(&mut bytes)
             .map_err(failed)?;
         let papers = bytes.strip_prefix(MAGIC).and_then(verified);
-        papers.map(Some).ok_or_else(|| format!("{place} is damaged, or of a newer dui: put back a copy of this file, however old, or join again with an empty data directory"))
+        papers.map(Some).ok_or_else(|| {
+            format!(
+                "{place} is damaged, or of a newer dui: put back a copy of this file, however \
+                 old, or join again with an empty data directory"
+            )
+        })
     }
 
     /// This waits for the disk.

@@ -287,7 +287,16 @@ impl Host {
             }
             std::io::Result::Ok(())
         };
-        apart(move || write(&dir).map_err(|why| format!("cannot write to data directory {}: {why}; run the same line again when it works", dir.display()))).await
+        apart(move || {
+            write(&dir).map_err(|why| {
+                format!(
+                    "cannot write to data directory {}: {why}; run the same line again when it \
+                     works",
+                    dir.display()
+                )
+            })
+        })
+        .await
     }
 }
 
@@ -373,7 +382,12 @@ fn refuse_own_keys(config: &Config) -> Result<(), String> {
         ("--insecure", config.node.insecure),
         ("--api-insecure", config.http.api_insecure),
     ];
-    flags.iter().find(|it| it.1).map_or(Ok(()), |(flag, _)| Err(format!("a host of \"dui init\" or \"dui join\" gets its keys and tokens from its cluster: leave out {flag}")))
+    flags.iter().find(|it| it.1).map_or(Ok(()), |(flag, _)| {
+        Err(format!(
+            "a host of \"dui init\" or \"dui join\" gets its keys and tokens from its cluster: \
+             leave out {flag}"
+        ))
+    })
 }
 
 fn set_role(config: &mut Config, is_manager: bool) -> Result<(), String> {
