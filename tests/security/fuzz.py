@@ -11,10 +11,11 @@ import os
 import re
 import signal
 import subprocess
+import tomllib
 
 from tests.harness import lab, verdict
 
-TARGETS = ("codec", "peer", "http", "authority", "files", "readback", "snapshot", "dns")
+TARGETS = [target["name"] for target in tomllib.loads((lab.REPO / "fuzz/Cargo.toml").read_text())["bin"]]
 LEAST_S = 600
 LEAST_REQUESTS = 1_000_000
 # The target `http` continues until it has enough requests, or has run for this long in all.
