@@ -39,6 +39,7 @@ class Space(Story):
         argv = self.nodes[0].host.inside(self.stage.binary, *words)
         done = subprocess.run(list(map(str, argv)), capture_output=True, text=True, timeout=PATIENCE)
         self.assertEqual(done.returncode, 0, done.stderr)
+        return done.stdout
 
     def disk(self, node):
         return pathlib.Path(f"/proc/{node.process.pid}/root{self.data}")
@@ -154,6 +155,25 @@ class Space(Story):
             self.assertEqual(list(self.disk(self.nodes[0]).glob("raft/*")), [])
             self.assertIsNone(self.nodes[0].get("/v1/leader")["cluster_id"])
         self.assertEqual(self.restore(file, SMALL, "--quota-bytes", "5MiB").stderr, "")
+        self.assertTrue(self.put("new", 10))
+
+    def test_many_shared_entries_are_restored_whole_or_leave_a_small_disk_free(self) -> None:
+        (node,), file = self.managers([LARGE]), self.stage.dir / "backup"
+        keys = [f"many/{number:05}" for number in range(25_000)]
+        for first in range(0, len(keys), 500):
+            puts = [{"op": "put", "key": key, "value": key * 50} for key in keys[first:first + 500]]
+            node.post("/v1/batch", json.dumps({"operations": puts}))
+        self.dui("backup", file)
+
+        refusal = " ".join(self.restore(file, 12 * MIB).stderr.split())
+        self.assertRegex(refusal, r"nothing is restored.* shared entries 1\d\.\d MiB .* --no-shared")
+        self.assertEqual(self.dui("export", "many/"), "")
+        self.dui("restore", file, "--no-shared")
+        self.assertEqual(self.dui("get", "kept", "--consistent"), "x" * 10)
+
+        self.assertEqual(self.restore(file, SMALL).stderr, "")
+        restored = map(json.loads, self.dui("export", "many/").splitlines())
+        self.assertTrue({it["key"]: it["value"] for it in restored} == {key: key * 50 for key in keys})
         self.assertTrue(self.put("new", 10))
 
     def test_the_history_in_a_backup_needs_no_room(self) -> None:

@@ -105,7 +105,7 @@ impl Handle {
         self.may_restore().await?;
         let store = backup.state.kv();
         // A restore compacts the history.
-        self.require_room(store.used_bytes() - store.history_bytes())
+        self.require_room(store.used_bytes() - store.history_bytes(), &shared)
             .await?;
         let mut shared = self.check_shared(shared).await?;
         // They come first, because a restore cannot be repeated once the cluster exists. But they
@@ -225,8 +225,9 @@ impl Handle {
             .is_ok_and(|all| all.iter().filter(runs).count() == 1)
     }
 
-    /// Refuses consistent entries of this size if the new cluster would be full from its start.
-    async fn require_room(&self, bytes: u64) -> Result<(), NotDone> {
+    /// Refuses consistent entries of this size, beside these shared ones, if the new cluster would
+    /// be full from its start.
+    async fn require_room(&self, bytes: u64, shared: &[Entry]) -> Result<(), NotDone> {
         let refused = |limit: String| {
             let why = format!(
                 "nothing is restored, because the consistent entries of this file have {}, and \
@@ -245,14 +246,24 @@ impl Handle {
                 size(quota_bytes)
             ));
         }
+        let shared_bytes: u64 = shared.iter().map(|it| it.as_bytes().len() as u64).sum();
+        // A compaction of the shared entries also keeps an old copy, a new one and a log.
+        let needed = disk_bytes_for(bytes + shared_bytes);
         let dir = self.kit.data_dir.clone();
         // If the disk does not tell its size, the restore may well succeed. So it is tried.
         let free = spawn_blocking(move || Directory::new(&dir?).free_bytes().ok()).await;
         match free {
-            Ok(Some(free)) if free < disk_bytes_for(bytes) => refused(format!(
+            Ok(Some(free)) if free < needed && shared.is_empty() => refused(format!(
                 "need {} for their log and snapshots, but the disk of --data-dir has {} free: \
                  enlarge it, or remove other files from it",
-                size(disk_bytes_for(bytes)),
+                size(needed),
+                size(free)
+            )),
+            Ok(Some(free)) if free < needed => refused(format!(
+                "its shared entries {}. Together they need {}, but the disk of --data-dir has {} \
+                 free: enlarge it, or leave the shared entries out with --no-shared",
+                size(shared_bytes),
+                size(needed),
                 size(free)
             )),
             _ => Ok(()),
