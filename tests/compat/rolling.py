@@ -12,7 +12,7 @@ from tests.compat import contents
 from tests.compat.releases import CLUSTER_VERSION
 from tests.harness import histories, lab, net, nodes
 from tests.robustness import clients, damage, snapshots
-from tests.robustness.fleet import Fleet, eventually, name, require
+from tests.robustness.fleet import DEADLINE_S, Fleet, eventually, name, require
 from tests.robustness.load import Load
 
 
@@ -35,6 +35,7 @@ class Rolling:
         fleet.restart(second, self.new)
         self.catch_up_by_snapshot(third, self.old, leader=first)
         self.compare("this build has sent a snapshot to the release")
+        self.release_restores_a_backup(leader=first)
         fleet.restart(first, self.old)
         fleet.crash(second)
         fleet.start(second, self.old)
@@ -127,6 +128,25 @@ class Rolling:
         entries = eventually("all nodes have the same shared entries", are_equal)
         lost = [key for writer in writers for key in writer.lost(entries)]
         self.show.must(not lost, f"all nodes have {len(entries):,} shared entries; {len(lost)} lost" + lab.listed(lost))
+
+    def release_restores_a_backup(self, leader: net.Host) -> None:
+        """Whoever can still return to the release must not lose the backups of the meantime."""
+        file = self.show.dir / "mixed.backup"
+        self.fleet.lead(leader)
+        self.fleet.succeed(leader, "backup", file)
+        self.show.binary = self.old
+        apart = self.show.cluster(own_addresses=False)
+        cluster = self.fleet.get(leader, "/v1/self")["cluster"]
+        node = apart.start("--cluster", cluster, "--discovery", "none", "--expect", 3)
+        apart.wait("the release listens", lambda: node.ready, DEADLINE_S)
+        node.put("/v1/restore", file.read_bytes())
+        # Such a backup has no shared entries, and a restore drops the history.
+        saved = {path: it for path, it in self.answers.items() if "/shared" not in path and "&rev=" not in path}
+        wrong = contents.differences(saved, {path: contents.lasting(node.get(path)) for path in saved})
+        apart.end()
+        self.show.must(
+            not wrong, f"the release restores a backup of this build, with {len(saved)} answers" + lab.listed(wrong)
+        )
 
     def release_refuses_files(self, host):
         fleet = self.fleet
