@@ -75,6 +75,9 @@ async fn start(args: RunArgs) -> Result<Option<(Server, Option<String>)>, Failur
         return print_config(&loaded).await.map(|()| None);
     }
     let log = prepare_process(&loaded);
+    if let Some(reason) = &loaded.disk_error {
+        return Err(refused(&loaded.settings, reason.clone()));
+    }
     let command = loaded.settings.handler.value.clone();
     if let Some(reason) = command.as_ref().and(handler::refusal()) {
         return Err(refused(&loaded.settings, reason.into()));

@@ -21,9 +21,10 @@ impl Host {
     pub(crate) async fn find(config: &mut Config) -> Result<Option<Self>, String> {
         let config = config.clone();
         match tokio::task::spawn_blocking(move || config.is_enrolled()).await {
-            Ok(true) => Err(
+            Ok(Ok(true)) => Err(
                 "a data directory of \"dui init\" or \"dui join\" needs the feature http".into(),
             ),
+            Ok(Err(why)) => Err(why),
             _ => Ok(None),
         }
     }

@@ -159,6 +159,8 @@ pub(crate) struct Loaded {
     pub(crate) instances: Vec<Definition>,
     /// Variables that look like settings but are unknown, each with a remedy.
     pub(crate) unknown: Vec<(String, String)>,
+    /// Why the data directory does not tell whether it has keys.
+    pub(crate) disk_error: Option<String>,
     /// Warnings about paths that begin with `~`.
     pub(crate) tildes: Vec<String>,
 }
@@ -194,12 +196,14 @@ pub(crate) fn load_for(
         |name: &str| std::env::var_os(name).map(|text| text.to_string_lossy().into_owned());
     let mut loaded = load(flags, &variable, config)?;
     let secrets = [&loaded.settings.key_file, &loaded.settings.tls_key];
+    let is_enrolled = loaded.config.is_enrolled();
     if loaded.key.is_some()
-        || loaded.config.is_enrolled()
+        || is_enrolled != Ok(false)
         || secrets.iter().any(|it| it.value.is_some())
     {
         keys::guard();
     }
+    loaded.disk_error = is_enrolled.err();
     loaded.unknown = unknown::variables(cli, std::env::vars_os());
     Ok(loaded)
 }
@@ -281,6 +285,7 @@ pub(crate) fn load(
         key,
         instances,
         unknown: Vec::new(),
+        disk_error: None,
         tildes,
     })
 }

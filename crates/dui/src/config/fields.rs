@@ -1,7 +1,7 @@
 //! Fields: what a configuration holds, and its defaults.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr};
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
@@ -132,7 +132,11 @@ impl Config {
         let lacks_zone = lacks_zone.then(|| "a manager with --leader-zone needs --zone too".into());
         let problems = self.problems.values().cloned().chain(lacks_zone);
         #[cfg(feature = "http")]
-        let problems = problems.chain(self.http.conflicts(|| self.is_enrolled()).map(String::from));
+        let problems = problems.chain(
+            self.http
+                .conflicts(|| self.is_enrolled() != Ok(false))
+                .map(String::from),
+        );
         match problems.collect::<Vec<_>>() {
             none if none.is_empty() => Ok(()),
             problems => Err(problems),
@@ -141,17 +145,16 @@ impl Config {
 
     /// Whether the node gets its keys from its cluster. This waits for the disk.
     #[doc(hidden)]
-    pub fn is_enrolled(&self) -> bool {
+    pub fn is_enrolled(&self) -> Result<bool, String> {
         #[cfg(feature = "http")]
         if self.http.way.is_some() {
-            return true;
+            return Ok(true);
         }
+        let Some(dir) = &self.node.data_dir else {
+            return Ok(false);
+        };
         // A node that has lost its papers must not start without protection.
-        let was_enrolled = |dir| has_file(dir, TOKEN_FILE) && has_file(dir, "bulletin");
-        self.node
-            .data_dir
-            .as_deref()
-            .is_some_and(|dir| has_file(dir, PAPERS) || was_enrolled(dir))
+        Ok(has_file(dir, PAPERS)? || (has_file(dir, TOKEN_FILE)? && has_file(dir, "bulletin")?))
     }
 
     /// The ports of HTTP, with their names.
@@ -164,13 +167,21 @@ impl Config {
     }
 }
 
-/// In doubt it has, unless the directory itself cannot be used, which the start reports.
-pub(crate) fn has_file(dir: &Path, name: &str) -> bool {
-    match dir.join(name).try_exists() {
-        Ok(exists) => exists,
-        Err(error) => !matches!(
+/// A directory that cannot be entered has no files. The start reports that, with its remedy.
+pub(crate) fn has_file(dir: &Path, name: &str) -> Result<bool, String> {
+    let is_shut = |error: io::Error| {
+        matches!(
             error.kind(),
             ErrorKind::PermissionDenied | ErrorKind::NotADirectory
-        ),
+        )
+    };
+    let path = dir.join(name);
+    match path.try_exists() {
+        Ok(exists) => Ok(exists),
+        Err(_) if dir.join(".").try_exists().is_err_and(is_shut) => Ok(false),
+        Err(error) => Err(format!(
+            "cannot tell whether {} exists: {error}: check --data-dir and its disk",
+            path.display()
+        )),
     }
 }

@@ -357,7 +357,7 @@ async fn a_directory_stays_with_its_cluster() {
         let why = refusal(config).await;
         assert!(why.contains(words), "{words}: {why}");
     }
-    assert!(!config(&place, "new").is_enrolled());
+    assert!(!config(&place, "new").is_enrolled().unwrap());
     settled(&client(&first)).await;
     first.shutdown().await.unwrap();
     fs::remove_file(place.path("first/host.papers")).unwrap();
@@ -366,4 +366,8 @@ async fn a_directory_stays_with_its_cluster() {
             .await
             .contains("lost its keys")
     );
+    // A link to itself fails like a bad disk.
+    std::os::unix::fs::symlink("local.token", place.path("plain/local.token")).unwrap();
+    let why = refusal(config(&place, "plain")).await;
+    assert!(why.contains("cannot tell whether"), "{why}");
 }

@@ -76,7 +76,7 @@ impl Host {
     }
 
     fn open(config: &mut Config) -> Result<Option<Self>, String> {
-        if !config.is_enrolled() {
+        if !config.is_enrolled()? {
             return Ok(None);
         }
         refuse_own_keys(config)?;
@@ -85,7 +85,7 @@ impl Host {
         let papers = Papers::read(&dir)?;
         if papers.is_none()
             && (reserved.has_cluster || config.http.way.is_none())
-            && has_file(&dir, TOKEN_FILE)
+            && has_file(&dir, TOKEN_FILE)?
         {
             return Err(format!(
                 "data directory {} has lost its keys: put back a copy of its file {PAPERS}, however old, or join again with an empty directory",
