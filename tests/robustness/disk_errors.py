@@ -33,10 +33,10 @@ NTH_MAX = 3
 CALLS = ("open openat openat2 read pread64 readv write pwrite64 writev fsync fdatasync ftruncate fallocate lseek flock fcntl "
          "mkdir mkdirat rename renameat renameat2 unlink unlinkat rmdir readlink readlinkat getdents64 stat lstat fstat "
          "newfstatat statx access faccessat faccessat2 dup chmod fchmod").split()
-# Events that report a failed action. The node tries each of these actions again.
+# Events that report a failed action. The node tries each of these actions again, or has another way.
 NAMED = {"storage_failed", "entries_not_stored", "entries_not_compacted", "managers_log_failed", "group_stopped",
          "group_not_started", "bootstrap_not_written", "old_data_not_moved", "managers_log_waits",
-         "managers_log_not_compacted", "disk_not_measured"}
+         "managers_log_not_compacted", "disk_not_measured", "managers_log_in_memory", "cluster_tokens_not_read"}
 
 CALL = re.compile(r"^(\d+)\s+(\w+)\((.*)$")
 

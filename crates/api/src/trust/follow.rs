@@ -53,6 +53,7 @@ impl App {
                 }
             }
             Err(error) => {
+                tracing::warn!(target: "dui", event = "cluster_tokens_not_read", file = FILE, %error);
                 self.note_file(Err(error));
                 self.trust().outdated.notify_one();
             }

@@ -135,9 +135,11 @@ impl Spot {
 
 impl Spots {
     pub(super) fn of(disk: &dyn Disk, name: &str, salt: u128) -> Self {
-        let file = disk.open(name).ok().map(Arc::from);
+        let file = disk.open(name).inspect_err(|error| {
+            tracing::warn!(target: "dui", event = "managers_log_in_memory", file = name, %error);
+        });
         Self {
-            file,
+            file: file.ok().map(Arc::from),
             salt,
             run: None,
         }
