@@ -33,10 +33,12 @@ NTH_MAX = 3
 CALLS = ("open openat openat2 read pread64 readv write pwrite64 writev fsync fdatasync ftruncate fallocate lseek flock fcntl "
          "mkdir mkdirat rename renameat renameat2 unlink unlinkat rmdir readlink readlinkat getdents64 stat lstat fstat "
          "newfstatat statx access faccessat faccessat2 dup chmod fchmod").split()
-# Events that report a failed action. The node tries each of these actions again, or has another way.
+# Events that report a failed action. The node tries each of these actions again.
 NAMED = {"storage_failed", "entries_not_stored", "entries_not_compacted", "managers_log_failed", "group_stopped",
          "group_not_started", "bootstrap_not_written", "old_data_not_moved", "managers_log_waits",
-         "managers_log_not_compacted", "disk_not_measured", "managers_log_in_memory", "cluster_tokens_not_read"}
+         "managers_log_not_compacted", "disk_not_measured"}
+# After these, it has another way, and must go on to lead.
+WORKED_AROUND = {"managers_log_in_memory", "cluster_tokens_not_read"}
 
 CALL = re.compile(r"^(\d+)\s+(\w+)\((.*)$")
 
@@ -97,7 +99,7 @@ class Sample:
     def named(self):
         """The failed actions that the node has reported."""
         self.node.read()
-        return {line["event"] for line in self.node.lines} & NAMED
+        return {line["event"] for line in self.node.lines} & (NAMED | WORKED_AROUND)
 
     def facts(self):
         """Facts that must never be lost or decrease."""
@@ -312,7 +314,7 @@ def at_start(show, base, facts, point, error):
     try:
         if sample.ready_or_ended():
             # The first call of each thread fails. So the node tries again until the show ends it.
-            sample.wait("led, or said why not", lambda: sample.named() or sample.leader(), 40)
+            sample.wait("led, or said why not", lambda: sample.named() & NAMED or sample.leader(), 40)
             sample.kill()
             named = sorted(sample.named())
             came = "retried: " + ",".join(named) if named else "went on"
