@@ -15,8 +15,6 @@ from bench.redis import Redis
 from tests.harness import lab, nodes, verdict
 
 ROUNDS = verdict.scaled(3)
-# wrk's clock includes its TLS handshakes, which take up to half a second.
-SECONDS = verdict.scaled(10)
 BATCH = 100
 REDIS_MIN, BATCH_MIN = 0.5, 2.0
 # The smallest allowed rate, as a part of the rate of a node without both.
@@ -41,7 +39,7 @@ def measure(show: verdict.Show, disk: str) -> None:
     synced.fill()
 
     def rate(node: str, kind: str) -> float:
-        return wrk.run(ours[node], scripts[kind], SECONDS)[0]
+        return wrk.run(ours[node], scripts[kind])[0]
 
     single = {}
     for what, kind, command in ("write to memory", "put", "set"), ("read", "get", "get"):
@@ -93,7 +91,7 @@ def at_least(show: verdict.Show, what: str, ours: list[float], theirs: list[floa
 
 if __name__ == "__main__":
     verdict.run("entries-speed", main, limits=[
-        f"{wrk.CONNECTIONS} connections, {wrk.KEYS:,} keys, values of {wrk.VALUE} bytes, {SECONDS} s a sample",
+        f"{wrk.CONNECTIONS} connections, {wrk.KEYS:,} keys, values of {wrk.VALUE} bytes, {wrk.SECONDS} s a sample",
         f"writes to memory and reads >= {REDIS_MIN} of Redis; writes in batches >= {BATCH_MIN} times its single writes",
         *(f"with {guard} >= {least} of the rate without" for guard, least in GUARDED_MIN.items()),
     ])

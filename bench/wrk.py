@@ -70,12 +70,12 @@ def fill(node):
         node.post("/v1/batch", json.dumps({"operations": operations}))
 
 
-def run(node, script, seconds=SECONDS):
+def run(node, script):
     """Returns the requests per second, p50 and p99."""
     headers = [part for name, value in node.headers.items() for part in ("-H", f"{name}: {value}")]
     scheme = "https" if node.tls else "http"
     text = subprocess.run(
-        ["wrk", "-t1", f"-c{CONNECTIONS}", f"-d{seconds}s", "--latency", "-s", str(script), *headers,
+        ["wrk", "-t1", f"-c{CONNECTIONS}", f"-d{SECONDS}s", "--latency", "-s", str(script), *headers,
          f"{scheme}://{node.client}"], capture_output=True, text=True, check=True).stdout
     if "Non-2xx" in text or "Socket errors" in text:
         raise lab.FellShort(f"wrk had failures: {text}")
