@@ -62,8 +62,9 @@ def disk(show, host):
 class Managers:
     """Nodes with data directories, each on its own host. The first `count` nodes are managers."""
 
-    def __init__(self, show, hosts, chance, count, **options):
+    def __init__(self, show, hosts, chance, count, key_files=False, **options):
         self.show, self.hosts, self.chance, self.count = show, hosts, chance, count
+        self.key_files = key_files
         self.exits, self.begun = [], time.monotonic()
         self.cluster = net.HostCluster(show, hosts, key=show.key_file(), data=True, **options)
 

@@ -95,6 +95,10 @@ class Store:
 class Dui(Store):
     """A cluster of dui."""
 
+    def __init__(self, show, count, directory, first_port, more_flags=(), key_files=False):
+        self.key_files = key_files
+        super().__init__(show, count, directory, first_port, more_flags)
+
     def command(self, number):
         return [*self._node(f"m{number}", self.ports[number]), "--expect", self.count,
                 "--data-dir", self.directory / str(number)]

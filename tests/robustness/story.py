@@ -25,8 +25,8 @@ class Story(unittest.TestCase):
                 else:
                     shutil.rmtree(stage.dir)
 
-    def fleet(self, managers):
+    def fleet(self, managers, **options):
         """Managers on a new network. They do not run yet."""
         lab.enter_namespace()
         self.stages.append(lab.Stage("story", binary()))
-        return Fleet(self.stages[-1], net.hosts(self.stages[-1], managers), managers)
+        return Fleet(self.stages[-1], net.hosts(self.stages[-1], managers), managers, **options)
