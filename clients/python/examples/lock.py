@@ -3,7 +3,8 @@
     python examples/lock.py 127.0.0.1:7777 nightly ./report.sh
 
 If another client may have the lock, the program kills the command. The command gets the fencing
-token in the variable DUI_TOKEN_REVISION.
+token in the variable DUI_TOKEN_REVISION. For a cluster of `dui init`, give an https:// address, and
+set DUI_TOKEN and DUI_CA_FILE.
 """
 
 import os
@@ -19,7 +20,8 @@ PAUSE_S = 0.02
 
 
 def main(address: str, name: str, *command: str) -> int:
-    with dui.Client(address) as client, client.lock(name) as lock:
+    token, ca_file = os.environ.get("DUI_TOKEN"), os.environ.get("DUI_CA_FILE")
+    with dui.Client(address, token=token, ca_file=ca_file) as client, client.lock(name) as lock:
         environment = {**os.environ, "DUI_TOKEN_REVISION": str(lock.token)}
         process = subprocess.Popen(command, env=environment)
         try:

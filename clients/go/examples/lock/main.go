@@ -3,7 +3,8 @@
 //
 //	go run ./examples/lock 127.0.0.1:7777 nightly ./report.sh
 //
-// The command gets the fencing token in the variable DUI_TOKEN_REVISION.
+// The command gets the fencing token in the variable DUI_TOKEN_REVISION. For a
+// cluster of "dui init", give an https:// address, and set DUI_TOKEN and DUI_CA_FILE.
 package main
 
 import (
@@ -22,13 +23,28 @@ func main() {
 	if len(os.Args) < 4 {
 		log.Fatal("give the address of a node, the name of a lock, and a command")
 	}
-	client, err := dui.New(os.Args[1])
+	client, err := connect(os.Args[1])
 	if err != nil {
 		log.Fatal(err)
 	}
 	if err := run(client, os.Args[2], os.Args[3:]); err != nil {
 		log.Fatal(err)
 	}
+}
+
+// connect returns a client with the token and the CA from the environment.
+func connect(address string) (*dui.Client, error) {
+	client, err := dui.New(address)
+	if err != nil {
+		return nil, err
+	}
+	if token := os.Getenv("DUI_TOKEN"); token != "" {
+		client = client.WithToken(token)
+	}
+	if ca := os.Getenv("DUI_CA_FILE"); ca != "" {
+		return client.WithCAFile(ca)
+	}
+	return client, nil
 }
 
 func run(client *dui.Client, name string, command []string) error {
