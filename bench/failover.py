@@ -26,10 +26,10 @@ def main(show):
     loader = stores.Loader(show)
     show.binary = lab.binary()
     lab.enter_namespace()
-    own, own_failed = gaps(show, stores.Dui, loader, "-dui")
+    own, own_failed = gaps(show, stores.DuiWithKeyFiles, loader, "-dui")
     failed = sum(map(sum, own_failed.values()))
     show.must(not failed, f"{failed} puts of dui's clients failed")
-    ours, ours_failed = gaps(show, stores.Dui, loader)
+    ours, ours_failed = gaps(show, stores.DuiWithKeyFiles, loader)
     theirs, theirs_failed = gaps(show, stores.Etcd, loader)
     for end, name in ENDS.items():
         what = f"{name} of the leader: longest pause of puts"

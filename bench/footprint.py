@@ -32,8 +32,8 @@ def main(show: verdict.Show) -> None:
 
 def managers(show: verdict.Show, uncounted: int) -> None:
     costs = []
-    for kind in stores.Dui, stores.Etcd:
-        store = kind(show, 3, show.dir / kind.__name__.lower(), 20_000)
+    for name, kind in ("dui", stores.DuiWithKeyFiles), ("etcd", stores.Etcd):
+        store = kind(show, 3, show.dir / name, 20_000)
         store.leader()
         lab.pause(scales.SETTLE_S)
         costs.append(idle([member.pid for member in store.members], WINDOW_S / 3, uncounted))

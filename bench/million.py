@@ -30,7 +30,7 @@ def main(show):
     # On the disk of the repository; the show's own directory is in memory.
     disk = pathlib.Path(tempfile.mkdtemp(prefix="million-", dir=lab.out()))
     try:
-        dui = stores.Dui(show, 3, disk / "dui", 20_000)
+        dui = stores.Dui(show, 3, disk / "dui", 20_000, key_files=True)
         dui.leader()
         began = time.monotonic()
         loader.run("fill", KEYS, dui.places)

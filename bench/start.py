@@ -24,7 +24,8 @@ def main(show: verdict.Show) -> None:
     lab.enter_namespace()
     ours, theirs = zip(*((worker(show), agent(show)) for _ in range(SAMPLES)), strict=True)
     show.figure("start", "a worker answers its first request", "ms", ours, "Serf", theirs)
-    ours, theirs = zip(*((store(show, stores.Dui), store(show, stores.Etcd)) for _ in range(SAMPLES)), strict=True)
+    ours, theirs = zip(*((store(show, stores.DuiWithKeyFiles), store(show, stores.Etcd)) for _ in range(SAMPLES)),
+                       strict=True)
     show.figure("start", "a new manager commits its first put to disk", "ms", ours, "etcd", theirs)
     show.judge("`dui up`: all 3 nodes name the leader", [up(show) for _ in range(SAMPLES)], "ms",
                worst_max=UP_MS_MAX, table="start")

@@ -96,15 +96,16 @@ def tool(show, what, *files, stdin=None):
     show.must(is_clean, f"promtool check {what}{wrong}")
 
 
-def start_prometheus(show, rules=OBSERVABILITY / "alerts.yaml"):
-    """Starts it with a file of alerts; returns the file with its targets."""
+def start_prometheus(show, rules=OBSERVABILITY / "alerts.yaml", **job):
+    """Starts it with a file of alerts, and further settings of the scrape job; returns the file with its targets."""
     targets, config = show.dir / "targets.json", show.dir / "prometheus.json"
     targets.write_text("[]")
     # JSON is YAML, too.
     config.write_text(json.dumps({
         "global": {"scrape_interval": "1s"},
         "rule_files": [str(rules)],
-        "scrape_configs": [{"job_name": "dui", "file_sd_configs": [{"files": [str(targets)], "refresh_interval": "1s"}]}],
+        "scrape_configs": [{"job_name": "dui", "file_sd_configs": [{"files": [str(targets)], "refresh_interval": "1s"}],
+                            **job}],
     }))
     show.spawn([lab.shutil.which("prometheus"), f"--config.file={config}", f"--storage.tsdb.path={show.dir / 'tsdb'}",
                 f"--web.listen-address={PROMETHEUS}", "--log.level=warn"], log=str(show.dir / "prometheus.log"))

@@ -32,14 +32,14 @@ def main(show):
     for port in ports:
         dui.worker(port)
     places = [*dui.places, *(f"127.0.0.1:{port}" for port in ports)]
-    changing = loader.begin("exact", CHANGES, places)
+    changing = loader.of(dui).begin("exact", CHANGES, places)
     for number in range(1, LEADERS + 1):
         lab.pause(PAUSE_S)
         leader = dui.leader()
         dui.members[leader].kill()
         dui.start(leader)
         show.say(f"     {number}: m{leader} led and was killed; now m{dui.leader()} leads")
-    at = compact(places[-1])
+    at = compact(dui, places[-1])
     show.say(f"     history is compacted up to revision {at}")
     watches = changing.result(TIMEOUT_S)
     for number, watch in enumerate(watches):
@@ -49,12 +49,12 @@ def main(show):
               + lab.listed(wrong))
 
 
-def compact(place):
+def compact(dui, place):
     """Compacts the older history. Returns the revision of the compaction."""
     def older():
-        return max(0, int(stores.call(place, "kv/range", {"key": "AA=="})["header"]["revision"]) - KEPT)
+        return max(0, int(dui.call(place, "kv/range", {"key": "AA=="})["header"]["revision"]) - KEPT)
     revision = net.wait_for(f"there are more than {KEPT:,} revisions", older, TIMEOUT_S)
-    stores.call(place, "kv/compaction", {"revision": revision})
+    dui.call(place, "kv/compaction", {"revision": revision})
     return revision
 
 

@@ -57,7 +57,7 @@ class Managers(stores.Dui):
         return [*super().command(number), "--quota-bytes", QUOTA_BYTES]
 
     def has_failed_member(self, number):
-        members = json.loads(nodes.ask(self.places[number], "GET", "/v1/members")[1])["members"]
+        members = json.loads(self.ask(self.places[number], "GET", "/v1/members")[1])["members"]
         return any(member["state"] == "failed" for member in members)
 
 
@@ -72,21 +72,22 @@ def main(show):
     dui = Managers(show, MEMBERS, show.dir / "dui", 20_000)
     dui.leader()
     for place in dui.places:
-        net.wait_for("each manager is healthy", lambda place=place: etcdctl(place, "endpoint", "health") == 0, PROBE_S)
-    fill(dui.places[0], 0, USUAL)
+        net.wait_for("each manager is healthy",
+                     lambda place=place: etcdctl(dui, place, "endpoint", "health") == 0, PROBE_S)
+    fill(dui, dui.places[0], 0, USUAL)
     start_prometheus(show, dui)
     healthy(show, dui)
-    compare(show, "with a leader", probe(dui.places[0]), with_leader)
-    code = etcdctl(dui.places[0], "endpoint", "health", "--cluster")
+    compare(show, "with a leader", probe(dui, dui.places[0]), with_leader)
+    code = etcdctl(dui, dui.places[0], "endpoint", "health", "--cluster")
     show.must(code == 0, f"all members live: `etcdctl endpoint health --cluster` exits with {code}")
 
     leader = dui.leader()
     slow = (leader + 1) % MEMBERS
     strace = prometheus.delay_syncs(show, dui.members[slow], SLOW_SYNC_US)
-    fires(show, "SlowSyncs", [dui.places[slow]], meanwhile=lambda: load([dui.places[leader]], 0.5))
+    fires(show, "SlowSyncs", [dui.places[slow]], meanwhile=lambda: load(dui, [dui.places[leader]], 0.5))
     strace.signal(signal.SIGINT)
     strace.wait(10)
-    fill(dui.places[leader], USUAL, NEARLY_FULL)
+    fill(dui, dui.places[leader], USUAL, NEARLY_FULL)
     fires(show, "QuotaNearlyFull", dui.places)
 
     leader = dui.leader()
@@ -94,27 +95,29 @@ def main(show):
     changes = values(CHANGES)[dui.places[last]]
     dui.members[leader].kill()
     net.wait_for("the leader is known to have failed", lambda: dui.has_failed_member(last), PROBE_S)
-    net.wait_for("a new leader", lambda: etcdctl(dui.places[last], "endpoint", "health") == 0, PROBE_S)
+    net.wait_for("a new leader", lambda: etcdctl(dui, dui.places[last], "endpoint", "health") == 0, PROBE_S)
     prometheus.until(f"{CHANGES} counts the new leader",
                      lambda: values(CHANGES).get(dui.places[last], 0) > changes, FIRES_S)
-    code = etcdctl(dui.places[last], "endpoint", "health", "--cluster")
+    code = etcdctl(dui, dui.places[last], "endpoint", "health", "--cluster")
     show.must(code == 1, f"one member is dead: `etcdctl endpoint health --cluster` exits with {code}")
 
     dui.members[second].kill()
     fires(show, "NoLeader", [dui.places[last]])
-    compare(show, "without a leader", probe(dui.places[last]), without_leader)
+    compare(show, "without a leader", probe(dui, dui.places[last]), without_leader)
 
 
-def etcdctl(place, *argv):
+def etcdctl(store, place, *argv):
     """Returns the exit code."""
-    return subprocess.run([peers.etcdctl(), "--endpoints", place, *argv], capture_output=True, timeout=60).returncode
+    command = [peers.etcdctl(), "--endpoints", store.access.url(place), *store.access.etcdctl(), *argv]
+    return subprocess.run(command, capture_output=True, timeout=60).returncode
 
 
 def start_prometheus(show, dui):
     rules = show.dir / "rules.json"
     rules.write_text(json.dumps({"groups": [{"name": "etcd", "interval": "1s", "rules": [
         {"alert": name, "expr": rule, "for": "3s"} for name, (rule, _) in RULES.items()]}]}))
-    prometheus.start_prometheus(show, rules).write_text(json.dumps([{"targets": dui.places}]))
+    job = {"scheme": "https", "tls_config": {"ca_file": str(dui.access.ca)}, "bearer_token": dui.access.token}
+    prometheus.start_prometheus(show, rules, **job).write_text(json.dumps([{"targets": dui.places}]))
     prometheus.until("/metrics is scraped on each client port", lambda: values("up == 1").keys() == set(dui.places), 30)
 
 
@@ -123,17 +126,17 @@ def values(expression):
     return {series["metric"]["instance"]: float(series["value"][1]) for series in prometheus.query(expression)}
 
 
-def load(places, seconds):
+def load(dui, places, seconds):
     """Puts by gRPC, a few in a second."""
     end = time.monotonic() + seconds
     for place in itertools.takewhile(lambda _: time.monotonic() < end, itertools.cycle(places)):
-        if etcdctl(place, "put", "load", "value") != 0:
+        if etcdctl(dui, place, "put", "load", "value") != 0:
             raise lab.FellShort(f"a put at {place} has failed")
         lab.pause(0.2)
 
 
 def healthy(show, dui):
-    load(dui.places, HEALTHY_S)
+    load(dui, dui.places, HEALTHY_S)
     rules = json.loads(prometheus.answer("/api/v1/rules"))["data"]["groups"][0]["rules"]
     evaluated = {rule["name"] for rule in rules if rule["health"] == "ok"}
     for name, (_, data) in RULES.items():
@@ -144,12 +147,12 @@ def healthy(show, dui):
                   f"{MEMBERS} members: " + " ".join(f"{value:.3g}" for value in seen.values()))
 
 
-def fill(place, share, up_to):
+def fill(dui, place, share, up_to):
     """Adds values, from one share of the quota up to another."""
     size = 128 << 10
     for offset in range(int(share * QUOTA_BYTES), int(up_to * QUOTA_BYTES), size):
         request = messages.to_json({"key": b"fill/%d" % offset, "value": bytes(size)})
-        stores.call(place, "kv/put", json.loads(request))
+        dui.call(place, "kv/put", json.loads(request))
 
 
 def fires(show, alert, places, meanwhile=lambda: lab.pause(0.5)):
@@ -167,21 +170,21 @@ def probes_of_etcd(show):
     """What etcd answers with a leader, and without one."""
     etcd = stores.Etcd(show, MEMBERS, show.dir / "etcd", 21_000)
     etcd.leader()
-    net.wait_for("etcd is healthy", lambda: etcdctl(etcd.places[0], "endpoint", "health") == 0, PROBE_S)
-    with_leader = probe(etcd.places[0])
+    net.wait_for("etcd is healthy", lambda: etcdctl(etcd, etcd.places[0], "endpoint", "health") == 0, PROBE_S)
+    with_leader = probe(etcd, etcd.places[0])
     for member in etcd.members[1:]:
         member.kill()
     net.wait_for("etcd has no leader",
                  lambda: "leader" not in stores.call(etcd.places[0], "maintenance/status"), PROBE_S)
-    without_leader = probe(etcd.places[0])
+    without_leader = probe(etcd, etcd.places[0])
     etcd.end()
     return with_leader, without_leader
 
 
-def probe(place):
-    """The status and the text of each probe. Without a leader, some take seconds."""
+def probe(store, place):
+    """The status and the text of each probe. They need no token. Without a leader, some take seconds."""
     def ask(path):
-        with contextlib.closing(nodes.connection_to(place, PROBE_S)) as connection:
+        with contextlib.closing(nodes.connection_to(place, PROBE_S, store.access.tls)) as connection:
             connection.request("GET", path)
             response = connection.getresponse()
             return response.status, response.read().decode()

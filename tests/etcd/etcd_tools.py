@@ -1,8 +1,8 @@
 """Etcd's own command and OpenStack's library tooz use locks and elections of dui as they use those of etcd.
 
 The stories with etcdctl 3.4 and 3.5 first run on three members of etcd, which proves that they are right. Then they
-run on three managers of dui, through a worker. `make-mirror` copies from each of them to the other. The tests of
-tooz are in its package. The show `etcd-clients` has the tests of etcd-client for locks and elections.
+run on three managers of `dui init`, through a worker. `make-mirror` copies from each of them to the other. The tests
+of tooz are in its package. The show `etcd-clients` has the tests of etcd-client for locks and elections.
 """
 
 import shutil
@@ -18,6 +18,7 @@ WITHIN_S = 10
 # A command that waits has printed nothing after this time.
 WAITS_S = 1
 KEYS = 200
+WORKER = "127.0.0.1:21000"
 
 
 def main(show):
@@ -26,18 +27,28 @@ def main(show):
     suite = tooz()
     show.binary = lab.binary()
     lab.enter_namespace()
-    etcd, dui = stores.Etcd(show, 3, show.dir / "etcd", 22_000), stores.Dui(show, 3, show.dir / "dui", 20_000)
+    etcd = stores.Etcd(show, 3, show.dir / "etcd", 22_000)
+    # `make-mirror` of 3.4 cannot log in at its destination. It can show a certificate there, to a manager.
+    files = show.certificates("127.0.0.1")[1]
+    dui = stores.Dui(show, 3, show.dir / "dui", 20_000,
+                     ("--client-ca", files / "ca.pem", "--token-file", show.tokens()[0]))
+    into_dui = {
+        "etcdctl 3.4": ["--dest-cacert", dui.access.ca, "--dest-cert", files / "client.pem",
+                        "--dest-key", files / "client.key", dui.access.url(dui.places[0])],
+        "etcdctl 3.5": [*dui.access.etcdctl("--dest-"), dui.access.url(WORKER)],
+    }
     etcd.leader()
     dui.leader()
     worker = dui.worker(21_000)
     for version, program in programs.items():
-        places = {"etcd": Etcdctl(show, program, etcd.places[0]), "dui": Etcdctl(show, program, "127.0.0.1:21000")}
+        places = {"etcd": Etcdctl(show, program, etcd.places[0], etcd.access),
+                  "dui": Etcdctl(show, program, WORKER, dui.access)}
         for name, etcdctl in places.items():
             for story in (lock, elect):
                 play(show, f"{version} {story.__name__} on {name}", story, etcdctl)
-        for source, copy in (("etcd", "dui"), ("dui", "etcd")):
-            prefix = f"{version}/{source}/"
-            play(show, f"{version} make-mirror from {source} to {copy}", mirror, places[source], places[copy], prefix)
+        for source, copy, destination in (("etcd", "dui", into_dui[version]), ("dui", "etcd", [etcd.places[0]])):
+            play(show, f"{version} make-mirror from {source} to {copy}", mirror, places[source], places[copy],
+                 f"{version}/{source}/", destination)
     worker.kill()
     dui.end()
     etcd.end()
@@ -56,8 +67,8 @@ def play(show, what, story, *arguments):
 class Etcdctl:
     """The command, for one address."""
 
-    def __init__(self, show, program, place):
-        self.show, self.place, self.argv = show, place, [program, "--endpoints", place]
+    def __init__(self, show, program, place, access):
+        self.show, self.argv = show, [program, "--endpoints", access.url(place), *access.etcdctl()]
 
     def run(self, *arguments):
         """Runs a command that must succeed. Returns its output."""
@@ -126,13 +137,13 @@ def elect(etcdctl):
     return seen == ["ann", "bo"], f"the observer saw {seen}"
 
 
-def mirror(source, copy, prefix):
+def mirror(source, copy, prefix, destination):
     """The copy gets the keys that exist, and then all later changes."""
     def is_equal():
         return source.run("get", "--prefix", prefix) == copy.run("get", "--prefix", prefix)
     for number in range(KEYS):
         source.run("put", f"{prefix}{number}", "before")
-    running = source.start("make-mirror", "--prefix", prefix, "--dest-prefix", prefix, copy.place)
+    running = source.start("make-mirror", "--prefix", prefix, "--dest-prefix", prefix, *destination)
     net.wait_for("the copy has the first keys", is_equal, WITHIN_S)
     source.run("del", "--prefix", f"{prefix}1")
     for number in range(0, 2 * KEYS, 10):

@@ -26,7 +26,7 @@ def main(show, seeds):
 def compare(show, name, kind, steps, seeds):
     outcomes = collections.Counter()
     for seed in seeds:
-        with twins.Twins(show.binary) as pair:
+        with twins.Twins(show.binary, has_users=kind is random_users.Client) as pair:
             client = kind(pair, seed)
             difference = ""
             try:

@@ -47,7 +47,7 @@ def main(show):
         began = time.monotonic()
         loader.run("fill", KEYS, etcd.places)
         show.say(f"     etcd has {KEYS:,} keys after {time.monotonic() - began:.1f} s")
-        writers = [Writer(f"writers/{number}", etcd.places[0]) for number in range(WRITERS)]
+        writers = [Writer(f"writers/{number}", etcd) for number in range(WRITERS)]
         move(show, "into dui", writers, etcd, dui, [etcd.places[0], "--addr", dui.places[0]])
         etcd.end()
         other = stores.Etcd(show, 1, disk / "other", 22_000)
@@ -63,17 +63,18 @@ def main(show):
 class Writer(threading.Thread):
     """Puts some times a second. If another thread has `turn`, no put is in progress."""
 
-    def __init__(self, prefix, place):
+    def __init__(self, prefix, store):
         super().__init__(daemon=True)
         self.prefix, self.turn = prefix, threading.Lock()
         # The longest time between two puts.
         self.pause, self.count, self._latest = 0, 0, time.monotonic()
-        self.use(place)
+        self.use(store)
         self.start()
 
-    def use(self, place):
-        """Goes on at this address."""
-        self._connection = nodes.connection_to(place, PUT_S)
+    def use(self, store):
+        """Goes on at the first member of this store."""
+        self._connection = nodes.connection_to(store.places[0], PUT_S, store.access.tls)
+        self._headers = store.access.headers
 
     def run(self):
         due = time.monotonic()
@@ -87,7 +88,7 @@ class Writer(threading.Thread):
     def _put(self):
         key = f"{self.prefix}/{self.count % KEYS_EACH}"
         request = {"key": coded(key.encode()), "value": coded(str(self.count).encode())}
-        self._connection.request("POST", "/v3/kv/put", json.dumps(request))
+        self._connection.request("POST", "/v3/kv/put", json.dumps(request), self._headers)
         answer = self._connection.getresponse()
         text = answer.read()
         if answer.status != 200:
@@ -118,7 +119,7 @@ def move(show, what, writers, old, new, flags):
     moving.process.signal(signal.SIGTERM)
     moved = report(moving, "moved")
     for writer in writers:
-        writer.use(new.places[0])
+        writer.use(new)
         writer.turn.release()
     lab.pause(1)
     pauses = [writer.pause for writer in writers]
@@ -143,8 +144,8 @@ def digest(store, revision):
     """How many keys there are at a revision, and a hash of them and their values."""
     count, every, begin = 0, hashlib.sha256(), b"\0"
     while begin:
-        page = stores.call(store.places[0], "kv/range", {"key": coded(begin), "range_end": coded(b"\0"),
-                                                         "revision": revision, "limit": PAGE})
+        page = store.call(store.places[0], "kv/range", {"key": coded(begin), "range_end": coded(b"\0"),
+                                                        "revision": revision, "limit": PAGE})
         entries = page.get("kvs", [])
         for entry in entries:
             every.update(f"{entry['key']} {entry.get('value', '')}\n".encode())

@@ -72,9 +72,15 @@ def revision(place):
 
 
 class Flagged(stores.Dui):
-    def __init__(self, stage, count, *flags):
+    """The stories about users need `key_files`: they check what a store allows before and after `auth enable`."""
+
+    def __init__(self, stage, count, *flags, key_files=False):
         self.flags = flags
-        super().__init__(stage, count, stage.dir / "dui", 20_000)
+        super().__init__(stage, count, stage.dir / "dui", 20_000, key_files=key_files)
+
+    def answer(self, place, method, request=None):
+        """The answer, also if it is an error."""
+        return json.loads(self.ask(place, "POST", f"/v3/{method}", json.dumps(request or {}))[1])
 
     def command(self, number):
         return [*super().command(number), *(flag.format(self.ports[number]) for flag in self.flags)]
@@ -202,7 +208,7 @@ class Moving(unittest.TestCase):
         return moving.log.read_text()
 
     def test_users_migrate_into_dui_and_back(self):
-        (etcd, expected), dui = self.etcd_with_users(), Flagged(self.stage, 3)
+        (etcd, expected), dui = self.etcd_with_users(), Flagged(self.stage, 3, key_files=True)
         self.succeed(*etcdctl(etcd, "auth", "enable"))
         follower = dui.places[(dui.leader() + 1) % 3]
         self.migrate(etcd, follower, "--etcd-user", ROOT)
@@ -212,7 +218,7 @@ class Moving(unittest.TestCase):
         self.has_users(back, expected)
 
     def test_a_migration_leaves_auth_disabled_if_the_source_has_it_so(self):
-        (etcd, expected), dui = self.etcd_with_users(), Flagged(self.stage, 1)
+        (etcd, expected), dui = self.etcd_with_users(), Flagged(self.stage, 1, key_files=True)
         place = dui.places[dui.leader()]
         self.migrate(etcd, place)
         self.assertEqual(accounts(place), expected)
@@ -220,7 +226,7 @@ class Moving(unittest.TestCase):
         self.has_users(place, expected)
 
     def test_a_role_that_has_a_range_twice_gets_the_rights_of_the_source(self):
-        (etcd, _), dui = self.etcd_with_users(), Flagged(self.stage, 1)
+        (etcd, _), dui = self.etcd_with_users(), Flagged(self.stage, 1, key_files=True)
         place = dui.places[dui.leader()]
 
         def grant(store, kind):
@@ -242,7 +248,7 @@ class Moving(unittest.TestCase):
             self.assertEqual(kinds(etcd), ["READ"])
 
     def test_users_are_copied_although_answers_are_lost(self):
-        (etcd, expected), dui = self.etcd_with_users(), Flagged(self.stage, 1)
+        (etcd, expected), dui = self.etcd_with_users(), Flagged(self.stage, 1, key_files=True)
         place = dui.places[dui.leader()]
         self.migrate(etcd, place)
         self.succeed(*etcdctl(place, "auth", "enable"))
@@ -259,7 +265,7 @@ class Moving(unittest.TestCase):
         self.has_users(etcd, expected)
 
     def test_a_migration_of_a_prefix_or_without_root_copies_no_users(self):
-        (etcd, _), dui = self.etcd_with_users(), Flagged(self.stage, 1)
+        (etcd, _), dui = self.etcd_with_users(), Flagged(self.stage, 1, key_files=True)
         self.succeed(*etcdctl(etcd, "role", "grant-permission", "all", "read", "", "--prefix"))
         self.succeed(*etcdctl(etcd, "auth", "enable"))
         place = dui.places[dui.leader()]
@@ -288,7 +294,7 @@ class Moving(unittest.TestCase):
         self.has_users(self.etcd(peers.etcd(), 21_010), expected)
 
     def test_a_migration_logs_in_and_keeps_revisions_leases_and_the_queue_of_a_lock(self):
-        etcd, dui = self.etcd(peers.etcd()), Flagged(self.stage, 3)
+        etcd, dui = self.etcd(peers.etcd()), Flagged(self.stage, 3, key_files=True)
         self.fill(etcd)
         before, old_revision = entries(etcd), revision(etcd)
         for command in (["user", "add", "root:pass:word"], ["auth", "enable"]):
@@ -371,9 +377,9 @@ class Moving(unittest.TestCase):
     def test_a_migration_spares_the_locks_of_dui_and_renews_the_leases_that_etcd_has_already(self):
         etcd, dui = self.etcd(peers.etcd()), Flagged(self.stage, 1)
         dui.leader()
-        for place in (etcd, dui.places[0]):
-            stores.call(place, "lease/grant", {"ID": LEASE, "TTL": 600})
-        stores.call(dui.places[0], "lock/lock", {"name": coded("job"), "lease": LEASE})
+        stores.call(etcd, "lease/grant", {"ID": LEASE, "TTL": 600})
+        dui.call(dui.places[0], "lease/grant", {"ID": LEASE, "TTL": 600})
+        dui.call(dui.places[0], "lock/lock", {"name": coded("job"), "lease": LEASE})
         command = [self.stage.binary, "migrate", "etcd", etcd, "--addr", dui.places[0], "--json"]
         self.assertIn("has entries already", run(*command).stderr)
 
@@ -396,7 +402,7 @@ class Moving(unittest.TestCase):
         self.assertIn("--enable-grpc-gateway", run(self.stage.binary, "migrate", "etcd", client).stderr)
 
     def test_a_watch_of_etcdctl_outlives_the_same_password_being_set_again(self):
-        dui, seen = Flagged(self.stage, 1), self.stage.dir / "seen"
+        dui, seen = Flagged(self.stage, 1, key_files=True), self.stage.dir / "seen"
         dui.leader()
         [place], root = dui.places, ("--user", ROOT)
         for command in *USERS, "auth enable":
@@ -417,45 +423,47 @@ class Moving(unittest.TestCase):
         dui = Flagged(self.stage, 3)
         leader = dui.leader()
         place, current = dui.places[leader], {"linearizable": True}
-        status = answer(place, "", "maintenance/status")
+        status = dui.answer(place, "maintenance/status")
         self.assertEqual([status[it] for it in ("version", "storageVersion")], ["3.6.0"] * 2)
         self.assertGreater(int(status["dbSizeQuota"]), int(status["dbSize"]))
-        self.assertEqual(answer(place, "", "maintenance/hashkv")["hash_revision"], str(revision(place)))
-        self.assertEqual(len(answer(place, "", "cluster/member/list", current)["members"]), 3)
+        self.assertEqual(dui.answer(place, "maintenance/hashkv")["hash_revision"], status["header"]["revision"])
+        self.assertEqual(len(dui.answer(place, "cluster/member/list", current)["members"]), 3)
         for number in {0, 1, 2} - {leader}:
             dui.members[number].kill()
-        self.assertEqual(answer(place, "", "cluster/member/list", current)["code"], 14)
-        self.assertEqual(len(answer(place, "", "cluster/member/list")["members"]), 3)
+        self.assertEqual(dui.answer(place, "cluster/member/list", current)["code"], 14)
+        self.assertEqual(len(dui.answer(place, "cluster/member/list")["members"]), 3)
 
     def test_a_dead_voter_keeps_its_advertised_url_and_fails_the_health_check(self):
-        dui = Flagged(self.stage, 3, "--advertise-client-url", "http://localhost:{}")
+        dui = Flagged(self.stage, 3, "--advertise-client-url", "https://localhost:{}")
         leader = dui.leader()
         asked, dead = dui.places[leader], (leader + 1) % 3
         for place in dui.places:
-            stores.call(place, "kv/put", {"key": "YQ=="})
+            dui.call(place, "kv/put", {"key": "YQ=="})
         dui.members[dead].kill()
         failed = [self.stage.binary, "members", "--addr", asked, "--state", "failed", "-o", "name"]
         net.wait_for("the voter has failed", lambda: run(*failed).stdout, PATIENCE_S)
-        urls = {member["name"]: member["clientURLs"] for member in stores.call(asked, "cluster/member/list")["members"]}
-        self.assertEqual(urls, {f"m{number}": [f"http://localhost:{port}"] for number, port in enumerate(dui.ports)})
-        health = run(peers.etcdctl(), "--endpoints", asked, "--command-timeout=1s", "endpoint", "health", "--cluster")
+        urls = {member["name"]: member["clientURLs"] for member in dui.call(asked, "cluster/member/list")["members"]}
+        self.assertEqual(urls, {f"m{number}": [f"https://localhost:{port}"] for number, port in enumerate(dui.ports)})
+        health = run(peers.etcdctl(), "--endpoints", dui.access.url(asked), *dui.access.etcdctl(),
+                     "--command-timeout=1s", "endpoint", "health", "--cluster")
         self.assertEqual(health.returncode, 1, health.stderr)
+        self.assertIn(f"https://localhost:{dui.ports[dead]} is unhealthy", health.stdout + health.stderr)
 
     def test_raised_limits_hold_through_a_follower_and_a_restart(self):
         dui = Flagged(self.stage, 3, "--max-request-bytes", "10485760", "--max-txn-ops", "2000")
         number = (dui.leader() + 1) % 3
         follower, value = dui.places[number], b"x" * (10 * 2**20 - 100)
-        self.assertEqual(nodes.ask(follower, "PUT", "/v1/consistent/large", value)[0] // 100, 2)
-        status, text = nodes.ask(follower, "PUT", "/v1/consistent/large", value + b"x" * 101)
+        self.assertEqual(dui.ask(follower, "PUT", "/v1/consistent/large", value)[0] // 100, 2)
+        status, text = dui.ask(follower, "PUT", "/v1/consistent/large", value + b"x" * 101)
         self.assertEqual((status, b"10485761 bytes" in text, b"10485760 bytes" in text), (413, True, True), text)
-        self.assertIn(b"allows 10485760", nodes.ask(follower, "PUT", "/v1/consistent/large", value + b"x" * 99)[1])
+        self.assertIn(b"allows 10485760", dui.ask(follower, "PUT", "/v1/consistent/large", value + b"x" * 99)[1])
         puts = [{"request_put": {"key": coded(str(key))}} for key in range(2_001)]
-        stores.call(follower, "kv/txn", {"success": puts[1:]})
-        self.assertIn(b"too many", nodes.ask(follower, "POST", "/v3/kv/txn", json.dumps({"success": puts}))[1])
+        dui.call(follower, "kv/txn", {"success": puts[1:]})
+        self.assertIn(b"too many", dui.ask(follower, "POST", "/v3/kv/txn", json.dumps({"success": puts}))[1])
         dui.members[number].kill()
         dui.start(number)
         dui.leader()
-        self.assertTrue(json.loads(nodes.ask(follower, "GET", "/v1/consistent/large")[1])["value"] == value.decode())
+        self.assertTrue(json.loads(dui.ask(follower, "GET", "/v1/consistent/large")[1])["value"] == value.decode())
 
 
 if __name__ == "__main__":

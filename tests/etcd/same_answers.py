@@ -44,7 +44,7 @@ class Random(unittest.TestCase):
         self.assertEqual(client.lacking(client.outcomes), [])
 
     def test_requests_of_several_users(self):
-        with twins.Twins(story.binary()) as pair:
+        with twins.Twins(story.binary(), has_users=True) as pair:
             client = random_users.Client(pair, SEED_WITH_USERS)
             client.run(STEPS_WITH_USERS)
         self.assertEqual(client.lacking(client.outcomes), [])
@@ -219,7 +219,7 @@ class Users(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.pair = cls.enterClassContext(twins.Twins(story.binary()))
+        cls.pair = cls.enterClassContext(twins.Twins(story.binary(), has_users=True))
         add_user(cls.pair, ROOT)
         add_user(cls.pair, "ann", OWN | {"permType": READ_WRITE}, {"key": b"inbox", "permType": WRITE})
         add_user(cls.pair, "bo", ALL | {"permType": READ})
@@ -415,7 +415,7 @@ class Tokens(unittest.TestCase):
         key = self.enterContext(tempfile.NamedTemporaryFile("w", buffering=1))
         print(PASSWORD, file=key)
         jwt = ("--auth-token", f"jwt,priv-key={key.name},sign-method=HS256,ttl=3s")
-        with twins.Twins(story.binary(), jwt) as pair, pair.acting_as(ROOT):
+        with twins.Twins(story.binary(), jwt, has_users=True) as pair, pair.acting_as(ROOT):
             add_user(pair, ROOT)
             pair.by_grpc("auth/enable", {})
             log_in(pair, ROOT)
@@ -429,7 +429,7 @@ class Tokens(unittest.TestCase):
         self.addCleanup(shutil.rmtree, stage.dir)
         self.addCleanup(stage.end_processes)
         file, tokens = stage.tokens()
-        [place] = stores.Dui(stage, 1, stage.dir / "dui", 20_000, ("--token-file", file)).places
+        [place] = stores.Dui(stage, 1, stage.dir / "dui", 20_000, ("--token-file", file), key_files=True).places
 
         def is_ready():
             with contextlib.suppress(OSError):

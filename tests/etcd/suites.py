@@ -36,7 +36,8 @@ def compare(show, suite):
     etcd.leader()
     expected = suite.passing()
     etcd.end()
-    dui = stores.Dui(show, 3, show.dir / "dui", 20_000)
+    # The suites know neither TLS nor tokens, and their counts are published.
+    dui = stores.Dui(show, 3, show.dir / "dui", 20_000, key_files=True)
     dui.leader()
     worker = dui.worker(21_000, "--etcd-port", ETCD_PORT)
     passing = suite.passing()

@@ -48,13 +48,17 @@ def grpc():
 
 
 class Side:
-    """A client of one store. It sends the token of the last login of `user`, if there was one."""
+    """A client of one store. It sends the token of the last login of `user`, or else that of `access`."""
 
-    def __init__(self, place):
+    def __init__(self, place, access):
         self.began, self.shows_all_revisions = time.monotonic(), False
-        self.place, self.user, self.tokens = place, None, {}
-        self.gateway = nodes.connection_to(place, PATIENCE_S)
-        self.channel = grpc().insecure_channel(place, [("grpc.enable_http_proxy", 0)])
+        self.place, self.user, self.tokens = place, None, {None: access.token} if access.token else {}
+        self.gateway = nodes.connection_to(place, PATIENCE_S, access.tls)
+        options = [("grpc.enable_http_proxy", 0)]
+        if access.ca:
+            self.channel = grpc().secure_channel(place, grpc().ssl_channel_credentials(access.ca.read_bytes()), options)
+        else:
+            self.channel = grpc().insecure_channel(place, options)
 
     def close(self):
         self.gateway.close()
@@ -199,22 +203,26 @@ def is_progress(response):
 
 
 class Twins(contextlib.ExitStack):
-    """Both stores, with one member each. They end with the context."""
+    """Both stores, with one member each. They end with the context.
 
-    def __init__(self, binary, etcd_flags=()):
+    A cluster of `dui init` demands a token before `auth enable` too, and etcd does not. So with `has_users`,
+    dui runs without tokens.
+    """
+
+    def __init__(self, binary, etcd_flags=(), has_users=False):
         super().__init__()
-        self.binary, self.etcd_flags = binary, etcd_flags
+        self.binary, self.etcd_flags, self.has_users = binary, etcd_flags, has_users
 
     def __enter__(self):
         with contextlib.ExitStack() as ends:
             stage = lab.Stage("twins", self.binary)
             ends.callback(shutil.rmtree, stage.dir)
             ends.callback(stage.end_processes)
-            both = (stores.Dui(stage, 1, stage.dir / "dui", 20_000),
+            both = (stores.Dui(stage, 1, stage.dir / "dui", 20_000, key_files=self.has_users),
                     stores.Etcd(stage, 1, stage.dir / "etcd", 21_000, (*FAST_HASHES, *self.etcd_flags)))
             for store in both:
                 store.leader()
-            self.sides = [ends.enter_context(contextlib.closing(Side(store.places[0]))) for store in both]
+            self.sides = [ends.enter_context(contextlib.closing(Side(store.places[0], store.access))) for store in both]
             self.dui, self.etcd = self.sides
             for side in self.sides:
                 net.wait_for("a first read", lambda side=side: "header" in side.by_grpc("kv/range", {"key": b"a"}))

@@ -9,12 +9,15 @@ A fault is a context. It begins with the context, and is repaired at its end.
 import contextlib
 import ctypes
 import glob
+import json
 import os
 import shutil
 import signal
+import subprocess
 import time
 
 from tests.harness import lab, net
+from tests.harness.founding import Founding
 
 PORT = "7777"
 MANAGERS = 5
@@ -60,19 +63,42 @@ def disk(show, host):
 
 
 class Managers:
-    """Nodes with data directories, each on its own host. The first `count` nodes are managers."""
+    """Nodes with data directories, each on its own host. The first `count` nodes are managers.
+
+    The first node that starts runs `dui init`, and the others `dui join`. Each host then has the `access`
+    of the cluster. With `key_files`, all run `dui run` with a cluster key, and have no TLS and no tokens.
+    """
 
     def __init__(self, show, hosts, chance, count, key_files=False, **options):
         self.show, self.hosts, self.chance, self.count = show, hosts, chance, count
         self.key_files = key_files
+        self.founding = None if key_files else Founding(show)
         self.exits, self.begun = [], time.monotonic()
-        self.cluster = net.HostCluster(show, hosts, key=show.key_file(), data=True, **options)
+        self.cluster = net.HostCluster(show, hosts, key=show.key_file() if key_files else None, data=True, **options)
 
     def start(self, host):
         """Starts the node of a host."""
-        is_manager = host.number <= self.count
-        flags = ["--expect", self.count] if is_manager else []
-        return self.cluster.start("--client-port", PORT, *flags, host=host, role="manager" if is_manager else "worker")
+        role, founding = self.role(host), self.founding
+        if self.key_files:
+            flags = ["--expect", self.count] if role == "manager" else []
+            return self.cluster.start("--client-port", PORT, *flags, host=host, role=role)
+        line = founding.line(disk(self.show, host), role)
+        if line != ["init"]:
+            return self.cluster.start("--client-port", PORT, host=host, role=role, line=line)
+        node = self.cluster.start("--client-port", PORT, host=host, role=role, line=line, out=founding.out)
+        with host.entered():
+            founding.finish(node.process, node.log, disk(self.show, host), f"127.0.0.1:{PORT}")
+        node.headers, node.tls = dict(founding.access.headers), founding.access.tls
+        for each in self.hosts:
+            each.access = founding.access
+        return node
+
+    def role(self, host):
+        return "manager" if host.number <= self.count else "worker"
+
+    def invite(self, role, without=None):
+        """The token of a new invitation. Unlike the lines of `dui init`, it names all managers."""
+        return self.operate("/v1/invitations", without, json.dumps({"role": role}))["token"]
 
     def managers(self):
         return [node for node in self.cluster.live if node.slot <= self.count]
@@ -95,16 +121,15 @@ class Managers:
     def others(self, node):
         return [host for host in self.hosts if host is not node.host]
 
-    def operate(self, path, without):
-        """Lets another manager run a command. Repeats it until there is a leader."""
+    def operate(self, path, without, body=b""):
+        """Lets another manager run a command. Repeats it until there is a leader. Returns the answer."""
         def done():
             for node in filter(is_ready, self.managers()):
                 if node is not without:
                     with contextlib.suppress(lab.FellShort):
-                        node.post(path)
-                        return True
+                        return [node.post(path, body)]
             return False
-        net.wait_for(f"POST {path}", done, 60)
+        return net.wait_for(f"POST {path}", done, 60)[0]
 
     def start_ended(self):
         """Restarts all nodes that have ended by themselves, and records that."""
@@ -125,14 +150,23 @@ class Town(Managers):
         lab.need("strace", "apt-get install strace")
         super().__init__(show, hosts, chance, MANAGERS, wrap=self._with_clock)
         # The released binary cannot load the library that changes the clock. So
-        # the last manager uses this build.
-        self.test_build = lab.test_binary()
+        # the last manager uses this build, unless the binary is a dynamic one anyway.
+        is_dynamic = b"libc.so" in subprocess.run(["ldd", show.binary], capture_output=True, check=False).stdout
+        self.test_build = show.binary if is_dynamic else lab.test_binary()
         self.clock = show.dir / "clock"
         self.set_clock("+0")
         for host in self.hosts:
             self.start(host)
         self.cluster.wait_all_see_all(60)
         self.cluster.wait("there is a leader", self.cluster.leader, 60)
+        net.wait_for("all managers vote", self._all_vote, 60)
+
+    def _all_vote(self):
+        with contextlib.suppress(lab.FellShort):
+            said = self.cluster.live[0].get("/v1/managers")
+            voters = sum(row["part"] in ("leader", "voter") for row in said["managers"])
+            return voters == MANAGERS and not said["changing"]
+        return False
 
     def set_clock(self, offset):
         """Sets the wall clock of the last manager."""
@@ -270,6 +304,8 @@ def replace(town):
     town.operate(f"/v1/members/{node.id}/forget?force=true", node)
     for place in disk(town.show, node.host).iterdir():
         shutil.rmtree(place) if place.is_dir() else place.unlink()
+    if town.founding:
+        town.founding.tickets["manager"] = town.invite("manager", node)
     yield f"{name_of(node)} is forgotten, and replaced"
     town.start(node.host)
 

@@ -17,7 +17,7 @@ import subprocess
 import threading
 import time
 
-from tests.harness import lab, net
+from tests.harness import lab, net, nodes
 
 CLIENT_PORT = 7777
 CLIENTS_EACH = 2
@@ -82,14 +82,16 @@ class InHost(threading.Thread):
     def send(self, method, path, body=None, headers=None):
         """Sends a request. Returns the status and the JSON of the response."""
         if not self._connection:
-            connection = http.client.HTTPConnection("127.0.0.1", CLIENT_PORT, timeout=ANSWER_S)
+            connection = nodes.connection_to(f"127.0.0.1:{CLIENT_PORT}", ANSWER_S, self.host.access.tls)
             try:
                 connection.connect()
             except OSError as error:
+                connection.close()
                 raise NotDone from error
             self._connection = connection
         try:
-            self._connection.request(method, path, body and json.dumps(body), headers or {})
+            headers = self.host.access.headers | (headers or {})
+            self._connection.request(method, path, body and json.dumps(body), headers)
             answer = self._connection.getresponse()
             return answer.status, json.loads(answer.read() or "{}")
         except (OSError, http.client.HTTPException, ValueError) as error:

@@ -25,6 +25,7 @@ import threading
 import time
 
 from tests.harness import lab
+from tests.harness.access import OPEN
 from tests.harness.nodes import Cluster, Node
 
 BRIDGE = "br0"
@@ -45,11 +46,12 @@ class Host:
     """A network namespace with a cable to the bridge.
 
     `port` is the end of the cable at the bridge. The other end is eth0 of the host.
-    `ip` and `ip6` are the addresses of eth0.
+    `ip` and `ip6` are the addresses of eth0. Clients reach its node with `access`.
     """
 
     def __init__(self, show, number, ipv4=True, ipv6=False, mtu=1500, bridge=BRIDGE, net=77):
         self.show, self.number, self.bridge = show, number, bridge
+        self.access = OPEN
         self.ip = f"10.{net}.0.{number}" if ipv4 else None
         self.ip6 = f"fd77::{number:x}" if ipv6 else None
         # This process ends with the show. Then the namespace also ends.
@@ -168,7 +170,7 @@ class HostNode(Node):
 
     def __init__(self, show, host, argv, log, out=os.devnull):
         super().__init__(show, host.inside(*argv), log, out)
-        self.host = host
+        self.host, self.headers, self.tls = host, dict(host.access.headers), host.access.tls
 
     @property
     def client(self):
@@ -193,19 +195,23 @@ class HostCluster(Cluster):
         self.label = label
         self.wrap = wrap
 
-    def start(self, *flags, host=None, slot=None, role="worker"):
-        """Starts the node of this host. Without `host`, starts the node of the next host."""
+    def start(self, *flags, host=None, slot=None, role="worker", line=None, out=os.devnull):
+        """Starts the node of this host. Without `host`, starts the node of the next host.
+
+        With a `line` of `Founding`, the node has no key file. `out` gets what it prints.
+        """
         host = host or self.hosts[len(self.all)]
         slot = host.number if slot is None else slot
-        argv = [self.show.binary, "run", "--log-format", "json", "--role", role,
+        argv = [self.show.binary, *(line or ["run"]), "--log-format", "json", "--role", role,
                 "--bind", self.bind or host.address, "--name", f"{self.label}{slot:02}"]
         if self.name:
             argv += ["--cluster", self.name]
-        argv += ["--key-file", self.key] if self.key else ["--insecure"]
+        if not line:
+            argv += ["--key-file", self.key] if self.key else ["--insecure"]
         if self.data:
             argv += ["--data-dir", self.show.dir / f"data-{slot}"]
         log = self.show.dir / f"{self.name}{self.tag}-{len(self.show.processes):04}.log"
-        node = HostNode(self.show, host, self.wrap([*argv, *flags]), str(log))
+        node = HostNode(self.show, host, self.wrap([*argv, *flags]), str(log), out)
         node.bind, node.slot = host.address, slot
         self.all.append(node)
         self.live.append(node)

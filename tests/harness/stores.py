@@ -1,12 +1,13 @@
 """Stores: clusters of etcd and of dui, with the same interface for shows.
 
-    store = Dui(show, 3, directory)
+    store = Dui(show, 3, directory, 20_000)
     leader = store.leader()
     store.members[leader].kill(); store.start(leader)
 
 `Loader` runs the program in `etcd-load`, which uses etcd's own client for Go.
 """
 
+import copy
 import fcntl
 import itertools
 import json
@@ -20,6 +21,8 @@ import subprocess
 import time
 
 from tests.harness import lab, net, peers
+from tests.harness.access import OPEN
+from tests.harness.founding import Founding
 from tests.harness.nodes import FellShort, ask, tail
 
 # The Go sources of Debian's packages. They contain etcd's client and its tests.
@@ -41,6 +44,8 @@ class Store:
     to start a member. Each member also gets `more_flags`.
     """
 
+    access = OPEN
+
     def __init__(self, show, count, directory, first_port, more_flags=()):
         self.more_flags = more_flags
         self.show, self.directory, self.count = show, pathlib.Path(directory), count
@@ -58,15 +63,23 @@ class Store:
     def logs(self):
         return [self.show.dir / f"{type(self).__name__}-{port}.log" for port in self.ports]
 
-    def start(self, number):
+    def start(self, number, out=os.devnull):
         """Starts a member. If it ran before, it still has its data."""
-        self.members[number] = self.show.spawn([*self.command(number), *self.more_flags], self.logs[number])
+        self.members[number] = self.show.spawn([*self.command(number), *self.more_flags], self.logs[number], out)
+
+    def ask(self, place, method, path, body=None):
+        """Status and bytes of a response of a node of this store."""
+        return ask(place, method, path, body, self.access.headers, self.access.tls)
+
+    def call(self, place, method, request=None):
+        """Calls a method by the JSON gateway of a node of this store."""
+        return call(place, method, request, self.access.tls, self.access.headers)
 
     def leader(self):
         """Waits until all members report the same leader. Returns the number of the leader."""
         deadline = time.monotonic() + LED_S
         while time.monotonic() < deadline:
-            number = leader_of(self.places)
+            number = leader_of(self.places, self.access.tls, self.access.headers)
             if number is not None:
                 return number
             time.sleep(0.05)
@@ -83,7 +96,7 @@ class Store:
 
     def applied(self, number):
         """The index of the last record that a member has applied."""
-        return int(call(self.places[number], "maintenance/status").get("raftAppliedIndex", 0))
+        return int(self.call(self.places[number], "maintenance/status").get("raftAppliedIndex", 0))
 
     def end(self):
         """Ends all members, and deletes their data."""
@@ -93,15 +106,30 @@ class Store:
 
 
 class Dui(Store):
-    """A cluster of dui."""
+    """A cluster of `dui init` and `dui join`, in which the managers vote. Its clients need `access`.
+
+    With `key_files`, the nodes use `dui run`, which needs no key on loopback. They have no TLS and no tokens,
+    and the constructor does not wait for them.
+    """
 
     def __init__(self, show, count, directory, first_port, more_flags=(), key_files=False):
-        self.key_files = key_files
+        self.founding = None if key_files else Founding(show)
         super().__init__(show, count, directory, first_port, more_flags)
+        if self.founding:
+            net.wait_for(f"{count} managers vote", self._all_vote, LED_S)
 
     def command(self, number):
-        return [*self._node(f"m{number}", self.ports[number]), "--expect", self.count,
-                "--data-dir", self.directory / str(number)]
+        data = self.directory / str(number)
+        expect = [] if self.founding else ["--expect", self.count]
+        return [*self._node(f"m{number}", self.ports[number], "manager", data), *expect, "--data-dir", data]
+
+    def start(self, number):
+        if not self.founding or self.founding.tickets:
+            super().start(number)
+            return
+        super().start(number, self.founding.out)
+        self.founding.finish(self.members[number], self.logs[number], self.directory / str(number), self.places[number])
+        self.access = self.founding.access
 
     def applied(self, number):
         # While a manager reads its state, its status has the numbers of the leader.
@@ -120,22 +148,41 @@ class Dui(Store):
         """Starts a worker. `port` is the first of its ports. Returns its
         process when the worker knows all managers.
         """
-        worker = self.show.spawn([*self._node(f"w{port}", port), "--role", "worker", *flags])
+        data = self.directory / f"w{port}"
+        own = ["--data-dir", data] if self.founding else []
+        worker = self.show.spawn([*self._node(f"w{port}", port, "worker", data), "--role", "worker", *own, *flags],
+                                 self.show.dir / f"worker-{port}.log" if self.founding else os.devnull)
         deadline = time.monotonic() + LED_S
         while time.monotonic() < deadline:
             try:
-                if len(call(f"127.0.0.1:{port}", "cluster/member/list").get("members", [])) == len(self.ports):
+                if len(self.call(f"127.0.0.1:{port}", "cluster/member/list").get("members", [])) == len(self.ports):
                     return worker
             except (OSError, FellShort):
                 pass
             time.sleep(0.05)
         raise FellShort(f"not within {LED_S} s: a worker knows all managers")
 
-    def _node(self, name, port):
-        others = ",".join(f"127.0.0.1:{other + 1}" for other in self.ports if other != port)
-        return [self.show.binary, "run", "--log-format", "json", "--name", name, "--cluster", self.directory.name,
-                "--client-port", port, "--peer-port", port + 1, "--health-port", port + 2,
-                "--discovery", "none", *(["--join", others] if others else [])]
+    def _node(self, name, port, role, data):
+        if self.founding:
+            line = [*self.founding.line(data, role), "--bind", "127.0.0.1"]
+        else:
+            others = ",".join(f"127.0.0.1:{other + 1}" for other in self.ports if other != port)
+            line = ["run", *(["--join", others] if others else [])]
+        return [self.show.binary, *line, "--log-format", "json", "--name", name, "--cluster", self.directory.name,
+                "--client-port", port, "--peer-port", port + 1, "--health-port", port + 2, "--discovery", "none"]
+
+    def _all_vote(self):
+        status, text = self.ask(self.places[0], "GET", "/v1/managers")
+        if status != 200 or (said := json.loads(text))["changing"]:
+            return False
+        return sum(row["part"] in ("leader", "voter") for row in said["managers"]) == self.count
+
+
+class DuiWithKeyFiles(Dui):
+    """For programs that take the class of a store. The published benchmarks measure this kind."""
+
+    def __init__(self, show, count, directory, first_port, more_flags=()):
+        super().__init__(show, count, directory, first_port, more_flags, key_files=True)
 
 
 class Etcd(Store):
@@ -218,12 +265,12 @@ class EtcdOnHosts(OnHosts):
                 "--initial-advertise-peer-urls", peer, "--initial-cluster", members]
 
 
-def leader_of(places, tls=None):
+def leader_of(places, tls=None, headers=None):
     """The number of the member that all members at these addresses report as the
     leader. None if they do not agree.
     """
     try:
-        answers = [call(place, "maintenance/status", tls=tls) for place in places]
+        answers = [call(place, "maintenance/status", tls=tls, headers=headers) for place in places]
     except (OSError, ValueError, FellShort):
         return None
     named = {answer.get("leader") for answer in answers}
@@ -232,9 +279,9 @@ def leader_of(places, tls=None):
     return ids.index(leader) if not named and leader in ids else None
 
 
-def call(place, method, request=None, tls=None):
+def call(place, method, request=None, tls=None, headers=None):
     """Calls a method by the JSON gateway. Returns its answer."""
-    status, text = ask(place, "POST", f"/v3/{method}", json.dumps(request or {}), tls=tls)
+    status, text = ask(place, "POST", f"/v3/{method}", json.dumps(request or {}), headers, tls)
     if status != 200:
         raise FellShort(f"/v3/{method} at {place}: {status} {text[:300]!r}")
     return json.loads(text)
@@ -249,7 +296,7 @@ class Loader:
     """Builds and runs the program in `etcd-load`."""
 
     def __init__(self, show):
-        self.show = show
+        self.show, self._flags = show, []
         target = lab.target().resolve()
         self.program = target / "go-etcd-load"
         # Debian's sources have no modules. So Go must also find dui's client by its path.
@@ -261,9 +308,15 @@ class Loader:
             shutil.copytree(lab.REPO / "clients" / "go", client)
             go("build", "-o", self.program, ".", cwd=lab.HERE / "etcd-load", path=f"{target / 'gopath'}:{GO_SOURCES}")
 
+    def of(self, store):
+        """The same program, as a client of this store."""
+        other = copy.copy(self)
+        other._flags = store.access.flags("-ca", "-token")
+        return other
+
     def begin(self, command, count, places, *flags):
         """Starts a command, and does not wait for its first result."""
-        return Running(self.show, [self.program, "-n", count, *flags, command, *places])
+        return Running(self.show, [self.program, "-n", count, *self._flags, *flags, command, *places])
 
     def run(self, command, count, places, timeout_s=600):
         """Runs a command until it ends by itself. Returns its result."""

@@ -28,6 +28,7 @@ PART_MINUTES = 5
 LOCKERS_EACH = 10
 HOST, NAME = "127.0.0.1", "exclusion"
 NODE = f"{HOST}:{faults.PORT}"
+URL = f"https://{NODE}"
 OWN_STORES = {"etcd3": "etcd3-store", "consul": "consul-store"}
 # The file with the tokens of the holders whose sessions have outlived their writes.
 KEPT = "kept"
@@ -40,7 +41,7 @@ REFUSED_AT_ONCE_MAX = 0.01
 FIRST_S = 60
 # Etcdctl passes the key of its lock. The token is the revision that created it.
 WITH_TOKEN = f"""export DUI_TOKEN_REVISION=$(
-    etcdctl --endpoints {NODE} get "$ETCD_LOCK_KEY" --write-out fields | sed -n 's/^"CreateRevision" : //p')
+    etcdctl --endpoints {URL} get "$ETCD_LOCK_KEY" --write-out fields | sed -n 's/^"CreateRevision" : //p')
 exec "$@"
 """
 # The pause leaves CPU time for the nodes.
@@ -56,7 +57,8 @@ def main(show):
     hosts = net.hosts(show, faults.MANAGERS + 1)
     with faults.disks(show, hosts):
         town = faults.Town(show, hosts, random.Random(25))
-        turns = json.loads(hosts[-1].sh(loader.program, "-n", LOCKERS_EACH * len(kinds), "turns", NODE))
+        flags = hosts[-1].access.flags("-ca", "-token")
+        turns = json.loads(hosts[-1].sh(loader.program, *flags, "-n", LOCKERS_EACH * len(kinds), "turns", NODE))
         show.judge("a lock that is released belongs to the next one after", turns["free_ms"], "ms",
                    worst_max=FREE_MS_MAX)
         files = {kind: show.dir / OWN_STORES.get(kind, "store") for kind in kinds}
@@ -84,13 +86,13 @@ def main(show):
 
 
 def lockers(show):
-    """For each kind, the command that runs another one while it has the lock."""
+    """For each kind, the command that runs another one while it has the lock. Variables give it the CA and the token."""
     python = lab.REPO / "clients" / "python" / "examples" / "lock.py"
     return {
-        "dui": [show.binary, "lock", NAME, "--addr", NODE, "--"],
-        "go": [lab.go_example("lock"), NODE, NAME],
-        "python": [*lab.python_client(), python, NODE, NAME],
-        "etcdctl": [shutil.which("etcdctl"), "--endpoints", NODE, "lock", NAME, "--", "sh", "-c", WITH_TOKEN, "sh"],
+        "dui": [show.binary, "lock", NAME, "--addr", URL, "--"],
+        "go": [lab.go_example("lock"), URL, NAME],
+        "python": [*lab.python_client(), python, URL, NAME],
+        "etcdctl": [shutil.which("etcdctl"), "--endpoints", URL, "lock", NAME, "--", "sh", "-c", WITH_TOKEN, "sh"],
         "etcd3": [lab.DEBIAN_PYTHON, lab.REPO / "tests/locks/locker.py", HOST, faults.PORT, NAME],
         "consul": [lab.DEBIAN_PYTHON, "-IS", lab.REPO / "tests/locks/session_locker.py", NODE, f"consul/{NAME}",
                    show.dir / KEPT],
@@ -100,7 +102,8 @@ def lockers(show):
 def start(show, host, kind, argv, store):
     """A process that takes the lock again and again. Its children are in its process group."""
     holder = [lab.DEBIAN_PYTHON, "-IS", lab.REPO / "tests/locks/holder.py", store, kind]
-    return show.spawn(host.inside("/bin/sh", "-c", AGAIN, "sh", *argv, *holder), show.dir / f"{kind}.log")
+    command = host.access.command("/bin/sh", "-c", AGAIN, "sh", *argv, *holder)
+    return show.spawn(host.inside(*command), show.dir / f"{kind}.log")
 
 
 def wait_for_first(show, files):

@@ -4,7 +4,7 @@
 
 The locks of python-etcd3 differ from those of etcd's own clients. They have no fencing
 token. But each holder creates the key of the lock again. So this program uses the
-revision of the key as the token, and passes it in `DUI_TOKEN_REVISION`.
+revision of the key as the token, and passes it in `DUI_TOKEN_REVISION`. It logs in by the variables of etcdctl.
 """
 
 import os
@@ -20,7 +20,8 @@ TURN_S = 60
 
 
 def main(host, port, name, *command):
-    client = etcd3.client(host, int(port))
+    user, _, password = os.environ["ETCDCTL_USER"].partition(":")
+    client = etcd3.client(host, int(port), ca_cert=os.environ["ETCDCTL_CACERT"], user=user, password=password)
     lock = client.lock(name, TTL_S)
     if not lock.acquire(timeout=TURN_S):
         sys.exit("another one has the lock")

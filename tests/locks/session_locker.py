@@ -11,6 +11,7 @@ import http.client
 import json
 import os
 import random
+import ssl
 import subprocess
 import sys
 import time
@@ -22,13 +23,15 @@ ANSWER_S, RETRY_S = 5, 0.2
 
 def main(place, key, kept, *command):
     deadline = time.monotonic() + TURN_S
+    tls = ssl.create_default_context(cafile=os.environ["DUI_CA_FILE"])
+    headers = {"X-Consul-Token": os.environ["DUI_TOKEN"]}
 
     def ask(method, path, body=None):
         """Repeats a request whose outcome is unknown. Returns the answer, or None for a refusal, and the index."""
         while time.monotonic() < deadline:
             with (contextlib.suppress(OSError, http.client.HTTPException),
-                  contextlib.closing(http.client.HTTPConnection(place, timeout=ANSWER_S)) as connection):
-                connection.request(method, f"/v1/{path}", body and json.dumps(body).encode())
+                  contextlib.closing(http.client.HTTPSConnection(place, timeout=ANSWER_S, context=tls)) as connection):
+                connection.request(method, f"/v1/{path}", body and json.dumps(body).encode(), headers)
                 response = connection.getresponse()
                 if response.status in (200, 404, 409):
                     return json.load(response) if response.status == 200 else None, response.getheader("X-Consul-Index")

@@ -22,6 +22,7 @@ def main(show):
     lab.enter_namespace()
     dui = stores.Dui(show, 3, show.dir / "dui", 20_000)
     dui.leader()
+    loader = loader.of(dui)
     clients = loader.start("puts", CLIENTS, dui.places, "-dui")
     began = time.monotonic()
     waiters = loader.start("queue", WAITERS, dui.places)

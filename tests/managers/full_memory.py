@@ -111,7 +111,7 @@ class Managers(stores.Dui):
     def write_all(self, at: int, until: Callable[[], bool] = lambda: True, what: str = "all keys are written") -> None:
         """Writes each key at full speed, and repeats this until the condition holds."""
         def write() -> bool:
-            self.loader.begin("fill", self.keys, [self.places[at]], "-size", self.value_bytes).result(WAIT_S)
+            self.loader.of(self).begin("fill", self.keys, [self.places[at]], "-size", self.value_bytes).result(WAIT_S)
             return until()
 
         self.wait(what, write)
@@ -189,12 +189,12 @@ def install_snapshot(show: verdict.Show, dui: Managers) -> None:
 
 
 def compare_copies(show: verdict.Show, dui: Managers) -> None:
-    answers = [stores.call(place, "maintenance/hashkv") for place in dui.places]
+    answers = [dui.call(place, "maintenance/hashkv") for place in dui.places]
     hashes = [f"{answer['hash']} at revision {answer['hash_revision']}" for answer in answers]
     show.must(len(set(hashes)) == 1, "all copies have the same hash" + nodes.listed(hashes))
     request = {"key": b64encode(b"fill/").decode(), "range_end": b64encode(b"fill0").decode(),
                "count_only": True, "serializable": True}
-    counts = [int(stores.call(place, "kv/range", request).get("count", 0)) for place in dui.places]
+    counts = [int(dui.call(place, "kv/range", request).get("count", 0)) for place in dui.places]
     show.must(set(counts) == {dui.keys}, f"all copies have {dui.keys:,} entries: {counts}")
 
 

@@ -81,9 +81,10 @@ class Watcher(Client):
         if self._is_compacted:
             self._skip_to_present()
         # The timeout is longer than any fault, so that only the node ends a silent watch.
-        connection = nodes.connection_to(f"127.0.0.1:{histories.CLIENT_PORT}", 300)
+        connection = nodes.connection_to(f"127.0.0.1:{histories.CLIENT_PORT}", 300, self.host.access.tls)
         with contextlib.closing(connection), contextlib.suppress(OSError, http.client.HTTPException):
-            connection.request("GET", f"/v1/watch?consistent={PREFIX}&rev={self.revision + 1}")
+            path = f"/v1/watch?consistent={PREFIX}&rev={self.revision + 1}"
+            connection.request("GET", path, headers=self.host.access.headers)
             answer = connection.getresponse()
             if answer.status == 200:
                 self.opened_at = time.monotonic()

@@ -1,4 +1,7 @@
-"""Copies: restored backups, clones, old volumes and former voters, with and without the managers' key.
+"""Copies: restored backups, clones, old volumes and former voters.
+
+`dui restore` needs key files, so its stories run on those, with and without the managers' key. The others run on a
+cluster of `dui init`, which has that key, and on key files without it.
 
 python3 -m tests.robustness.copies [-k WORD]
 """
@@ -21,10 +24,15 @@ CONFIG_ERROR = 78
 SLOW_S = 3
 
 
+class WithSpares(Fleet):
+    def role(self, host):
+        return "worker" if host is self.hosts[3] else "manager"
+
+
 class Site(Story):
     """The first three hosts have managers, and the fourth has a worker. The others are spare hosts for managers."""
 
-    has_managers_key = False
+    key_files, has_managers_key = True, False
 
     def site(self, spares=0):
         lab.enter_namespace()
@@ -38,12 +46,10 @@ class Site(Story):
 
         def wrap(argv):
             role = argv.index("--role") + 1
-            if any(name(host) in argv for host in self.spares):
-                argv = [*argv[:role], "manager", *argv[role + 1 :], "--expect", 3]
             protection = [managers_key.FLAG, keys[argv[role]], "--forwarded-role", "write"]
             return [*argv, *protection] if self.has_managers_key else argv
 
-        self.nodes = Fleet(stage, hosts, wrap=wrap)
+        self.nodes = WithSpares(stage, hosts, key_files=self.key_files, wrap=wrap)
         for host in hosts[:4]:
             self.nodes.start(host)
         self.nodes.wait_whole()
@@ -112,7 +118,7 @@ class Site(Story):
         return last, token
 
 
-class Plain(Site):
+class Restores(Site):
     def test_a_drill_that_is_plugged_in_gets_no_write_and_no_manager(self):
         nodes = self.site(spares=1)
         (spare,), (first, *others) = self.spares, self.managers
@@ -189,6 +195,8 @@ class Plain(Site):
         nodes.restart(stand_by)
         self.assertEqual(self.cluster_id(stand_by), restored)
 
+
+class Volumes(Site):
     def test_clones_stop_and_a_node_that_has_moved_comes_back(self):
         nodes = self.site(spares=3)
         with repair.paused(nodes, *self.managers):
@@ -289,8 +297,12 @@ class Plain(Site):
         eventually("the warning ends", lambda: "few_voters" not in self.conditions(self.worker))
 
 
-class WithManagersKey(Plain):
+class RestoresWithManagersKey(Restores):
     has_managers_key = True
+
+
+class VolumesOfInit(Volumes):
+    key_files = False
 
 
 class UnprovenNews(Site):

@@ -106,8 +106,10 @@ class Fleet(faults.Managers):
         return [host for host in self.voters if host is not leader]
 
     def dui(self, host, *arguments):
-        """Runs a command of dui on a host."""
-        command = host.inside(self.binaries[host], *arguments)
+        """Runs a command of dui on a host. It gets a token only where the host's own one is not enough."""
+        argv = [self.binaries[host], *arguments]
+        needs_token = self.role(host) == "worker" or "--addr" in arguments
+        command = host.inside(*(host.access.command(*argv) if needs_token else argv))
         try:
             return subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE_S, check=False)
         except subprocess.TimeoutExpired as late:

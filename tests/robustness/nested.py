@@ -20,9 +20,11 @@ def send(host, levels, key):
     txn = field(success, field(request_put, field(1, key.encode()) + field(2, b"v")))
     for _ in range(levels):
         txn = field(success, field(request_txn, txn))
-    curl = ["curl", "-sS", "--noproxy", "*", "--max-time", 20, "--http2-prior-knowledge", "--data-binary", "@-"]
+    curl = ["curl", "-sS", "--noproxy", "*", "--max-time", 20, "--data-binary", "@-"]
+    curl += ["--http2" if host.access.tls else "--http2-prior-knowledge"]
     curl += ["-H", "content-type: application/grpc", "-H", "te: trailers", "-D", "-", "-o", "/dev/null"]
-    command = host.inside(*curl, f"http://127.0.0.1:{faults.PORT}/etcdserverpb.KV/Txn")
+    curl += host.access.flags("--cacert", "--oauth2-bearer")
+    command = host.inside(*curl, host.access.url(f"127.0.0.1:{faults.PORT}/etcdserverpb.KV/Txn"))
     done = subprocess.run(command, input=b"\0" + len(txn).to_bytes(4, "big") + txn, capture_output=True, check=False)
     said = dict(re.findall(r"^grpc-(\w+): (.*?)\r?$", done.stdout.decode(), re.MULTILINE))
     require("status" in said, f"no answer to {levels} nested transactions: {done.stderr.decode().strip()}")

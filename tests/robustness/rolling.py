@@ -49,9 +49,10 @@ def roll(show, loader, directory, first, second):
     ports = [21_000 + stores.PORTS_EACH * number for number in range(WORKERS)]
     workers = {port: dui.worker(port) for port in ports}
     places = [*dui.places, *(f"127.0.0.1:{port}" for port in workers)]
+    loader = loader.of(dui)
     keeping, began = loader.start("keep", LEASES, places), time.monotonic()
     changing = loader.begin("exact", CHANGES, places)
-    tokens = [token(places[0])]
+    tokens = [token(dui)]
     show.binary = second
     for number, port in enumerate(dui.ports):
         lab.pause(PAUSE_S)
@@ -59,7 +60,7 @@ def roll(show, loader, directory, first, second):
         dui.start(number)
         wait_until_ready(port)
         dui.leader()
-        tokens.append(token(places[0]))
+        tokens.append(token(dui))
         show.say(f"     m{number} is restarted; the token of the leader is {tokens[-1]}")
     for port, worker in workers.items():
         lab.pause(PAUSE_S)
@@ -107,9 +108,9 @@ def wait_until_ready(port):
     net.wait_for(f"the node at {port} is ready", is_ready, START_S)
 
 
-def token(place):
+def token(dui):
     """The fencing token of the leader."""
-    return json.loads(nodes.ask(place, "GET", "/v1/leader")[1])["revision"]
+    return json.loads(dui.ask(dui.places[0], "GET", "/v1/leader")[1])["revision"]
 
 
 if __name__ == "__main__":

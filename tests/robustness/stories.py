@@ -132,7 +132,7 @@ class Clients(Puts):
         fleet.crash(other)
         fleet.crash(leader)
         eventually("it knows no leader", lambda: fleet.node(last).get("/v1/leader")["state"] != "led")
-        places = ["127.0.0.1:7777", f"{leader.ip}:7777", f"{other.ip}:7777"]
+        places = [last.access.url(f"{ip}:7777") for ip in ("127.0.0.1", leader.ip, other.ip)]
         commands = [(*words, "--consistent") for words in (("put", "k", "v"), ("get", "k"))]
         asked = [(*words, "--addr", ",".join(places[turn:] + places[:turn])) for words in commands for turn in range(3)]
         with concurrent.futures.ThreadPoolExecutor(len(asked)) as pool:
@@ -141,6 +141,8 @@ class Clients(Puts):
 
 
 class Drills(Story):
+    """With key files. A cluster of `dui init` is restored by other commands: see `tests/joining/restores.py`."""
+
     def test_a_copy_under_another_name_stays_apart_and_its_backup_leads_back(self) -> None:
         for has_key in (False, True):
             with self.subTest(has_key=has_key):
@@ -148,7 +150,7 @@ class Drills(Story):
 
     def rehearse(self, has_key: bool) -> None:
         """The copy has the keys of the original, and is even told its address."""
-        fleet = self.fleet(2)
+        fleet = self.fleet(2, key_files=True)
         (home, spare), stage, flags = fleet.hosts, fleet.show, []
         if has_key:
             file = managers_key.write(stage.dir / "managers.key", managers_key.generate(stage.binary))

@@ -54,7 +54,7 @@ var (
 	keyCount    = flag.Int("keys", 1000, "put, get: how many keys there are")
 	clientCount = flag.Int("clients", 1, "put, get: the calls in flight")
 	connections = flag.Int("connections", 1, "put, get: how many connections the clients share")
-	token       = flag.String("token", "", "put, get: the token of a login")
+	token       = flag.String("token", "", "a token of dui, or that of a login")
 	duration    = flag.Duration("duration", time.Hour, "put, get: begin no call after this time")
 )
 
@@ -126,14 +126,37 @@ func run(stopped context.Context, command string, addresses []string, n int, our
 	return fmt.Errorf("there is no command %q", command)
 }
 
+// bearer sends a token with each call, in the field that etcd's client uses after a login.
+type bearer string
+
+func (b bearer) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+	return map[string]string{"token": string(b)}, nil
+}
+
+func (bearer) RequireTransportSecurity() bool { return false }
+
 // connect returns a client of etcd.
 func connect(addresses []string, options ...grpc.DialOption) (*clientv3.Client, error) {
+	if *token != "" {
+		options = append(options, grpc.WithPerRPCCredentials(bearer(*token)))
+	}
 	return clientv3.New(clientv3.Config{Endpoints: addresses, DialTimeout: answerMax, TLS: trusted, DialOptions: options})
 }
 
 // connectOurs returns a client of dui.
 func connectOurs(addresses []string) (*dui.Client, error) {
-	return dui.New(addresses...)
+	if trusted == nil {
+		return dui.New(addresses...)
+	}
+	var urls []string
+	for _, address := range addresses {
+		urls = append(urls, "https://"+address)
+	}
+	client, err := dui.New(urls...)
+	if err != nil {
+		return nil, err
+	}
+	return client.WithTLSConfig(trusted.Clone()).WithToken(*token), nil
 }
 
 // connectBoth returns a client of etcd and a client of dui.
