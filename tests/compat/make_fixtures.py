@@ -6,7 +6,8 @@ Existing fixtures stay as they are. To make one again, remove its directory.
 
 A fixture has the formats that its release leaves on a disk. b017cf02 raises the cluster version from 1 or 2
 straight to 5, so no release has written a Raft file of format 3 or 4. `b017cf02-migrated` has the records that
-came with version 4, and `b017cf02-upgraded` has files of formats 2 and 5 side by side.
+came with version 4, and `b017cf02-upgraded` has files of formats 2 and 5 side by side. In the same way,
+0aa44f28 skips format 6. `0aa44f28-init` has the records and the state that came with version 6: see `enrolled`.
 """
 
 import json
@@ -14,7 +15,7 @@ import shutil
 import signal
 import tarfile
 
-from tests.compat import accounts, contents, instances
+from tests.compat import accounts, contents, enrolled, instances, sessions
 from tests.compat.releases import FIXTURES, RELEASES, Release
 from tests.harness import faults, lab, net, stores
 from tests.robustness import nested, snapshots
@@ -22,12 +23,16 @@ from tests.robustness.fleet import Fleet, eventually, require
 
 # The paths to read, by the kind of data.
 Paths = dict[str, list[str]]
+# The fixture whose data directory a release upgrades.
+EARLIER = {"b017cf02": "8f292eb4", "0aa44f28": "b017cf02-upgraded"}
 
 
 def main():
     wanted = [(release.commit, release, everything) for release in RELEASES]
     wanted.append((f"{RELEASES[1].commit}-nested", RELEASES[1], nested_transactions))
-    wanted += [(f"{RELEASES[2].commit}-{fill.__name__}", RELEASES[2], fill) for fill in (migrated, upgraded)]
+    wanted.append((f"{RELEASES[2].commit}-migrated", RELEASES[2], migrated))
+    wanted += [(f"{release.commit}-upgraded", release, upgraded) for release in RELEASES if release.commit in EARLIER]
+    wanted += [(f"{release.commit}-init", release, None) for release in RELEASES if release.has_init]
     missing = [(name, release, fill) for name, release, fill in wanted if not (FIXTURES / name).exists()]
     # A build can need the network, so it comes before the first namespace.
     binaries = {release: release.binary(print) for _, release, _ in missing}
@@ -35,7 +40,7 @@ def main():
         lab.enter_namespace()
         stage = lab.Stage("fixture", binaries[release])
         try:
-            print(shutil.copytree(make(stage, release, fill), FIXTURES / name))
+            print(shutil.copytree(make(stage, release, fill) if fill else enrolled.make(stage), FIXTURES / name))
         finally:
             stage.end_processes()
             shutil.rmtree(stage.dir)
@@ -43,17 +48,19 @@ def main():
 
 def make(stage, release, fill):
     """Runs one manager. Returns the directory with the files of the fixture."""
-    fleet = Fleet(stage, net.hosts(stage, 1), 1, wrap=in_the_past)
+    fleet = Fleet(stage, net.hosts(stage, 1), 1, key_files=True, wrap=in_the_past)
     (host,), out = fleet.hosts, stage.dir / "fixture"
     out.mkdir()
     if fill is upgraded:
-        shutil.unpack_archive(FIXTURES / RELEASES[1].commit / "data.tar.xz", fleet.directory(host))
+        shutil.unpack_archive(FIXTURES / EARLIER[release.commit] / "data.tar.xz", fleet.directory(host))
     fleet.begin()
     answers = {kind: contents.read(fleet, host, paths) for kind, paths in fill(fleet, release).items()}
     answers["leader"] = fleet.get(host, "/v1/leader")
     answers["views"] = fleet.get(host, "/v1/views")["views"]
     answers["revision"] = fleet.get(host, "/v1/consistent")["revision"] if release.has_consistent_entries else 1
     flags = []
+    if release.has_sessions and fill is everything:
+        answers["sessions"] = sessions.read(fleet.node(host))
     if release.has_users and fill is everything:
         node, token = fleet.node(host), stage.dir / "root.token"
         instances.write(node)
@@ -82,6 +89,8 @@ def everything(fleet, release):
     def write(part: str) -> Paths:
         if release.has_users:
             accounts.write(fleet.node(fleet.leader()), part)
+        if release.has_sessions:
+            sessions.write(fleet.node(fleet.leader()), part)
         return contents.write(fleet, release, part)
 
     before = write("snapshot")
@@ -120,10 +129,11 @@ def migrated(fleet: Fleet, release: Release) -> Paths:
 
 
 def upgraded(fleet: Fleet, release: Release) -> Paths:
-    """The data directory of 8f292eb4 after an upgrade, before the next snapshot."""
+    """The data directory of an earlier release after an upgrade, before the next snapshot."""
     fleet.wait_event(fleet.hosts[0], "cluster_version_raised")
-    earlier = json.loads((FIXTURES / RELEASES[1].commit / "answers.json").read_text())
-    return {kind: [*earlier[kind], *paths] for kind, paths in contents.write(fleet, release, "upgraded").items()}
+    earlier = json.loads((FIXTURES / EARLIER[release.commit] / "answers.json").read_text())
+    written = contents.write(fleet, release, f"upgraded-by-{release.commit}")
+    return {kind: [*earlier[kind], *paths] for kind, paths in written.items()}
 
 
 if __name__ == "__main__":

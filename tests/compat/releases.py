@@ -26,6 +26,16 @@ class Release(typing.NamedTuple):
         return self.cluster_version >= 5
 
     @property
+    def has_init(self) -> bool:
+        """Whether it has `dui init` and `dui join`."""
+        return self.cluster_version >= 6
+
+    @property
+    def has_sessions(self) -> bool:
+        """Consul's. Shared entries came into backups with the same version."""
+        return self.cluster_version >= 7
+
+    @property
     def is_behind(self) -> bool:
         """Whether an upgrade to this build raises the cluster version."""
         return self.cluster_version < CLUSTER_VERSION
@@ -45,4 +55,4 @@ class Release(typing.NamedTuple):
         return str(build.binary(self.commit))
 
 
-RELEASES = [Release("4ec9aad4", 1), Release("8f292eb4", 2), Release("b017cf02", 5)]
+RELEASES = [Release("4ec9aad4", 1), Release("8f292eb4", 2), Release("b017cf02", 5), Release("0aa44f28", 7)]

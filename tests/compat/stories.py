@@ -7,14 +7,15 @@ import json
 import unittest
 from typing import Any
 
-from tests.compat import accounts, contents, instances
+from tests.compat import accounts, contents, enrolled, instances, sessions
 from tests.compat.releases import FIXTURES, RELEASES
-from tests.harness import net
+from tests.harness import lab, net
 from tests.robustness import snapshots
-from tests.robustness.fleet import Fleet, eventually
+from tests.robustness.fleet import Fleet, binary, eventually
 from tests.robustness.story import Story
 
-NAMES = sorted({release.commit for release in RELEASES} | {path.name for path in FIXTURES.iterdir()})
+OF_INIT = [f"{release.commit}-init" for release in RELEASES if release.has_init]
+NAMES = sorted({release.commit for release in RELEASES} | {path.name for path in FIXTURES.iterdir()} - set(OF_INIT))
 
 
 class Fixtures(Story):
@@ -28,8 +29,23 @@ class Fixtures(Story):
             with self.subTest(name):
                 self.restore(FIXTURES / name)
 
+    def test_a_cluster_of_init_goes_on_with_its_tokens_and_invitations(self) -> None:
+        for name in OF_INIT:
+            with self.subTest(name):
+                enrolled.Heir(self.stage(), FIXTURES / name).open()
+
+    def test_a_cluster_of_init_returns_from_its_backup_and_its_secrets(self) -> None:
+        for name in OF_INIT:
+            with self.subTest(name):
+                enrolled.Heir(self.stage(), FIXTURES / name).restore()
+
+    def stage(self) -> lab.Stage:
+        lab.enter_namespace()
+        self.stages.append(lab.Stage("story", binary()))
+        return self.stages[-1]
+
     def open(self, fixture):
-        old, fleet = json.loads((fixture / "answers.json").read_text()), self.fleet(1)
+        old, fleet = json.loads((fixture / "answers.json").read_text()), self.fleet(1, key_files=True)
         (host,) = fleet.hosts
         fleet.directory(host).mkdir()
         net.sh("tar", "--extract", "--file", fixture / "data.tar.xz", "--directory", fleet.directory(host))
@@ -45,9 +61,10 @@ class Fixtures(Story):
         self.users_have_their_rights(fleet, host, old)
         self.continues(fleet, host, old)
         self.leases_own_their_entries(fleet, host, old)
+        self.sessions_hold_their_keys(fleet, host, old)
 
     def restore(self, fixture):
-        old, fleet = json.loads((fixture / "answers.json").read_text()), self.fleet(3)
+        old, fleet = json.loads((fixture / "answers.json").read_text()), self.fleet(3, key_files=True)
         first, *others = fleet.hosts
         fleet.start(first)
         fleet.succeed(first, "restore", fixture / "backup")
@@ -60,7 +77,10 @@ class Fixtures(Story):
             self.answers(fleet, host, old["consistent"])
         self.assertGreater(fleet.get(first, "/v1/leader")["revision"], old["leader"]["revision"] + 2**16)
         self.assertGreater(fleet.put(first, "new", b"1"), old["revision"])
+        if next(release for release in RELEASES if fixture.name.startswith(release.commit)).has_sessions:
+            self.answers(fleet, first, old["shared"])
         self.leases_own_their_entries(fleet, first, old)
+        self.sessions_hold_their_keys(fleet, first, old)
 
     def continues(self, fleet, host, old):
         self.answers(fleet, host, old["shared"] | old["consistent"] | old["history"])
@@ -99,6 +119,11 @@ class Fixtures(Story):
             self.assertEqual(fleet.node(host).put(f"/v1/leases/{entry['lease']}", b"")["ttl_ms"], 30 * 86_400_000)
             contents.delete(fleet.node(host), f"/v1/leases/{entry['lease']}")
             self.assertNotIn(entry["key"], fleet.entries(host, "consistent"))
+
+    def sessions_hold_their_keys(self, fleet: Fleet, host: net.Host, old: dict[str, Any]) -> None:
+        if "sessions" in old:
+            self.assertEqual(contents.differences(old["sessions"], sessions.read(fleet.node(host))), [])
+            sessions.require_locks(fleet.node(host), old["sessions"])
 
 
 if __name__ == "__main__":
