@@ -15,8 +15,9 @@ after the language. They are not visible on the page:
     sh,second           runs in a second terminal on ann
     sh,each             runs on all three hosts
     sh,fresh            first ends everything that still runs
-    sh,cluster          first starts a cluster of three managers, if there is none
-    sh,given=NAME       first ends everything, and prepares what the page assumes: see given.py
+    sh,cluster          first starts three managers by `dui init` and `dui join`, if none run
+    sh,given=NAME       first ends everything, and prepares what the page assumes: see given.py.
+                        Only `given` has clusters with key files, and open ones
     sh,yes              has a terminal, in which the reader answers a question with "y"
     sh,path=hosts       only for a reader with three hosts
     sh,path=local       only for a reader with one machine. A page with such a block runs a
@@ -42,13 +43,14 @@ import os
 import pathlib
 import pty
 import re
+import shutil
 import signal
 import subprocess
 import sys
 import time
 import unittest
 
-from tests.docs.given import GIVEN
+from tests.docs.given import GIVEN, THREE_MANAGERS
 from tests.harness import story
 from tests.harness.story import Story, binary, lab, net
 from tests.services import programs
@@ -74,7 +76,6 @@ KEYS = {"^C": signal.SIGINT, "^\\": signal.SIGQUIT}
 HOSTS = {"ann": 7, "bo": 8, "cy": 9}
 ALL_HOSTS = {**HOSTS, "di": 10, "laptop": 11}
 ALIASES = {"dui.example": "ann", "a.example": "ann", "b.example": "cy"}
-MANAGER = 'dui run --name "$(hostname)" --bind auto --key-file cluster.key --data-dir dui-data --expect 3'
 # xtask/tools unpacks etcd here.
 ETCD = lab.target().resolve() / "etcd/usr/bin"
 # The longest time to wait for an output. An election takes a second or two.
@@ -279,9 +280,7 @@ class Pages(Story):
         if "fresh" in block.words:
             self.stop()
         for name in block.values("given"):
-            self.stop()
-            for host, command in GIVEN[name]:
-                self.type(self.terminals[host], command, [])
+            self.prepare(GIVEN[name])
         if "cluster" in block.words and not self.is_cluster:
             self.start_cluster()
         named = [name for name in self.terminals if name in block.words] or ["ann"]
@@ -292,13 +291,16 @@ class Pages(Story):
 
     def start_cluster(self):
         """Starts a manager on each host."""
-        self.stop()
-        for command in ("[[ -e cluster.key ]] || dui keys generate --out cluster.key", "scp cluster.key bo:", "scp cluster.key cy:"):
-            self.type(self.terminals["ann"], command, [])
-        for name in HOSTS:
-            self.type(self.terminals[name], MANAGER, [])
-        self.type(self.terminals["ann"], "dui leader", [])
+        self.prepare(THREE_MANAGERS)
         self.is_cluster = True
+
+    def prepare(self, commands):
+        """Ends everything, takes each host out of its cluster, and runs these commands."""
+        self.stop()
+        for data in self.stage.dir.glob("*.lib/dui"):
+            shutil.rmtree(data)
+        for host, command in commands:
+            self.type(self.terminals[host], command, [])
 
     def type(self, terminal, command, shown, fails=False):
         """Types a command, and waits until it has printed the lines on the page.

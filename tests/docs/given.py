@@ -19,13 +19,14 @@ NODE = "dui run --bind auto --key-file cluster.key"
 
 ONE_MANAGER = [("ann", "dui init")]
 
+ALL_VOTE = ("ann", "(($(dui managers | grep -cw voter) == 2))")
+
+THREE_MANAGERS = [*ONE_MANAGER, ("bo", "dui join dui1.MANAGER…"), ("cy", "dui join dui1.MANAGER…"), ALL_VOTE]
+
 # The cluster of docs/production.md, with a backup.
 PROTECTED = [
-    *ONE_MANAGER,
-    ("bo", "dui join dui1.MANAGER…"),
-    ("cy", "dui join dui1.MANAGER…"),
+    *THREE_MANAGERS,
     ("di", "dui join dui1.WORKER…"),
-    ("ann", "(($(dui managers | grep -cw voter) == 2))"),
     ("ann", "dui backup dui.backup"),
 ]
 
@@ -37,6 +38,13 @@ PROTECTED_WITH_CLIENT = [
     ("laptop", "dui put config/color blue --ack all"),
 ]
 
+KEY_FILES = [
+    *KEYS,
+    *((host, f"{NODE} --managers-key-file managers.key --name {host} --data-dir data --expect 3")
+      for host in ("ann", "bo", "cy")),
+    ("ann", "dui leader"),
+]
+
 # The key files and the backup of a lost cluster.
 BACKUP = [
     *KEYS,
@@ -46,29 +54,26 @@ BACKUP = [
 ]
 
 ENTRIES = [
-    ("ann", "dui run"),
+    *ONE_MANAGER,
     ("ann", "dui put config/limit 80 --consistent"),
     ("ann", "dui put jobs/7 ann --consistent"),
 ]
 
-# Three clusters: one on the loopback of ann, "lab" with tokens on bo, and "prod" with TLS on cy.
+# Two clusters: "prod" of `dui init` on ann, and "lab" with key files and without TLS on bo.
 CLUSTERS = [
     *KEY,
-    ("ann", "dui token generate --role admin --name ops --out ops.token >lab.tokens"),
-    ("ann", "dui token generate --role admin --name ops --out prod.token >prod.tokens"),
-    ("ann", "dui tls self-signed --name a.example,b.example --out . && chmod 644 lab.tokens prod.tokens"),
+    ("ann", "dui token generate --role admin --name ops --out ops.token >lab.tokens && chmod 644 lab.tokens"),
     ("ann", "scp lab.tokens bo:"),
-    ("ann", "scp prod.tokens server.pem server.key cy:"),
     ("bo", f"{NODE} --cluster lab --token-file lab.tokens"),
-    ("cy", f"{NODE} --cluster prod --token-file prod.tokens --tls-cert server.pem --tls-key server.key"),
-    ("ann", "dui run --name ann"),
+    ("ann", "dui init --advertise-client-url https://a.example:7777"),
+    ("ann", "dui token create --role admin --name ops --out prod.token && dui tls ca >ca.pem"),
     ("ann", "dui put config/limit 80"),
 ]
 
 # An etcd with a key, and a cluster without consistent entries.
 ETCD = [
     ("ann", "etcd --listen-client-urls http://10.0.0.7:2379 --advertise-client-urls http://10.0.0.7:2379"),
-    ("ann", "dui run"),
+    *ONE_MANAGER,
     ("ann", "etcdctl --endpoints 10.0.0.7:2379 put config/limit 80"),
     ("ann", "dui leader"),
 ]
@@ -88,10 +93,7 @@ CONSUL = [
 
 # A cluster of three voters, of which only ann is left.
 LOST_MANAGERS = [
-    *KEYS,
-    *((host, f"{NODE} --managers-key-file managers.key --name {host} --data-dir old-data --expect 3")
-      for host in ("ann", "bo", "cy")),
-    ("ann", "(($(dui managers | grep -cw voter) == 2))"),
+    *THREE_MANAGERS,
     ("bo", "^\\"),
     ("cy", "^\\"),
     ("ann", "(($(dui members -o name --state failed | wc -l) == 2))"),
@@ -117,4 +119,5 @@ AUTHORITY = [
 
 GIVEN = {"keys": KEYS, "clusters": CLUSTERS, "etcd": ETCD, "etcd-alone": ETCD_ALONE, "lost-managers": LOST_MANAGERS,
          "authority": AUTHORITY, "consul": CONSUL, "one-manager": ONE_MANAGER, "protected": PROTECTED,
-         "protected-with-client": PROTECTED_WITH_CLIENT, "backup": BACKUP, "entries": ENTRIES}
+         "protected-with-client": PROTECTED_WITH_CLIENT, "backup": BACKUP, "entries": ENTRIES,
+         "key-files": KEY_FILES}
