@@ -2,6 +2,8 @@
 
 Clients on each host write, read and watch. One holds a lock, and others try to take it. The faults come in
 random order. Each comes at least once, even if that takes longer than --minutes. `DUI_BIN` selects the binary.
+
+The cluster is one of `dui init`. Amid some faults, a further worker is expelled and its token is revoked.
 """
 
 import argparse
@@ -15,6 +17,7 @@ from tests.harness import faults, histories, lab, net, verdict
 from tests.robustness import trials
 from tests.robustness.fleet import Fleet, binary, require
 from tests.robustness.load import Load
+from tests.robustness.outcasts import Outcasts
 from tests.robustness.stalls import Stalls
 
 MINUTES = 20
@@ -23,30 +26,32 @@ MINUTES = 20
 def main(show, options):
     show.binary = binary()
     lab.enter_namespace()
-    hosts = net.hosts(show, 4)
+    *hosts, spare = net.hosts(show, 5)
     with faults.disks(show, hosts[:3], faults.ext4), contextlib.ExitStack() as first:
         # The nodes end before their disks do. Otherwise their logs would end with misleading errors.
         first.callback(show.end_processes)
         fleet = Fleet(show, hosts, seed=options.seed)
         fleet.begin()
-        load = Load(fleet)
-        play(show, fleet, load, options)
+        load, outcasts = Load(fleet), Outcasts(fleet, spare)
+        play(show, fleet, load, outcasts, options)
         load.judge(show)
+        outcasts.judge(show)
 
 
-def play(show, fleet, load, options):
+def play(show, fleet, load, outcasts, options):
     """After each fault, the cluster must become whole again by itself."""
     stalls, before, count = Stalls(fleet, load), identities(fleet), 0
     stalls.start()
     for fault in schedule(options):
         show.say(f"     {time.strftime('%T', time.gmtime())} {fault}")
-        trial = trials.Trials(fleet, load, stalls)
+        trial = trials.Trials(fleet, load, stalls, outcasts)
         trials.ALL[fault](trial)
         fleet.wait_whole()
         load.wait_all_write()
         load.check()
         trial.check()
         stalls.check()
+        outcasts.check()
         require(identities(fleet) == before, f"the ids were {before}, and are {identities(fleet)}")
         count += 1
     histories.end([stalls])
@@ -80,5 +85,6 @@ if __name__ == "__main__":
     limits = [
         f"{len(chosen.faults)} of {len(trials.ALL)} kinds of fault, --minutes {chosen.minutes:g} --seed {chosen.seed}",
         "linearizable, nothing acknowledged is lost, no operator; after 10 s without a write, the cause is named",
+        "an expelled host stays out, and a revoked token stays refused",
     ]
     verdict.run("store", lambda show: main(show, chosen), limits, namespace=False)

@@ -32,9 +32,9 @@ def trial(function):
 
 
 class Trials:
-    def __init__(self, fleet, load, examiner):
+    def __init__(self, fleet, load, examiner, outcasts):
         self.fleet, self.load, self.stalls, self.chance = fleet, load, examiner, fleet.chance
-        self.worker = fleet.hosts[-1]
+        self.worker, self.outcasts = fleet.hosts[-1], outcasts
         # The host whose copy this trial has damaged.
         self.damaged, self.began = None, time.time()
 
@@ -192,6 +192,52 @@ class Trials:
     def kill_all(self):
         with faults.kill_all(self.fleet):
             lab.pause(self.chance.uniform(0, 3))
+
+    @trial
+    def expel_and_kill(self):
+        with self._guest() as guest:
+            self.outcasts.shut_out(guest, self.fleet.leader())
+            self._survive(faults.kill)
+
+    @trial
+    def expel_and_kill_all(self):
+        with self._guest() as guest:
+            self.outcasts.shut_out(guest, self.chance.choice(self.fleet.voters))
+            # The change of the key has three steps, of half a second each.
+            lab.pause(self.chance.uniform(0, 1.5))
+            self.kill_all()
+
+    @trial
+    def expel_while_cut_off(self):
+        host = self.chance.choice(self.fleet.hosts)
+        others = [other for other in self.fleet.hosts if other is not host]
+        with self._guest() as guest:
+            net.partition([host], [*others, guest.node.host])
+            self.outcasts.shut_out(guest, others[0])
+            self.outcasts.wait_new_key(guest, others)
+            net.heal()
+
+    @trial
+    def expel_then_older_directory(self):
+        """A manager returns with files in which the guest is a member, and its token is valid."""
+        with self._guest() as guest:
+            host = self.damaged = self._victim()
+            self.fleet.stop(host)
+            copy = shutil.copytree(self.fleet.directory(host), self.fleet.show.dir / "copy")
+            self.fleet.start(host)
+            self.fleet.wait_whole()
+            self.outcasts.shut_out(guest, host)
+            self.outcasts.wait_new_key(guest, self.fleet.hosts)
+            self.fleet.stop(host)
+            damage.put_back(copy, self.fleet.directory(host))
+            repair.start_outdated(self.fleet, host)
+
+    @contextlib.contextmanager
+    def _guest(self):
+        guest = self.outcasts.admit()
+        yield guest
+        self.fleet.wait_whole()
+        self.outcasts.confirm(guest)
 
     def _victim(self):
         host = self.fleet.victim().host
