@@ -286,6 +286,10 @@ class Volumes(Site):
             status, text = nodes.node(former).answer("GET", "/v1/consistent/k")
             self.assertEqual((status, json.loads(text).get("value")), (200, "2"), text)
 
+
+class Demotion(Site):
+    """The warning compares the voters with `--expect`, which a cluster of `dui init` does not have."""
+
     def test_a_demotion_that_leaves_one_voter_says_so(self):
         nodes = self.site()
         leader, demoted = nodes.leader(), nodes.followers()[0]
