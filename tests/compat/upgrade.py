@@ -1,5 +1,6 @@
 """Upgrade: clusters of each release are upgraded to this build, and lose nothing.
 
+The ways that begin with `init` have a cluster of `dui init`, with TLS and tokens. The others have key files.
 `DUI_BIN` selects the binary to upgrade to. The releases are built once, below the target directory.
 """
 
@@ -8,10 +9,11 @@ import argparse
 from tests.compat import early_writes
 from tests.compat.releases import RELEASES
 from tests.compat.rolling import Rolling
+from tests.compat.rolling_hosts import RollingHosts
 from tests.harness import lab, net, verdict
 from tests.robustness.fleet import Fleet, binary
 
-WAYS = ["rolling", "at-once", "early-writes"]
+WAYS = ["rolling", "at-once", "early-writes", "init-rolling", "init-at-once"]
 
 
 def main(show, options):
@@ -19,7 +21,7 @@ def main(show, options):
     olds = {release: release.binary(show.say) for release in RELEASES if release.commit in options.releases}
     new, top = binary(), show.dir
     for release, old in olds.items():
-        for way in options.ways:
+        for way in (way for way in options.ways if release.has_init or not way.startswith("init")):
             show.say(f"     from {release.commit}, {way}:")
             show.binary, show.dir = old, top / f"{release.commit}-{way}"
             show.dir.mkdir()
@@ -32,11 +34,13 @@ def main(show, options):
 
 def upgrade(show, way, release, old, new):
     lab.enter_namespace()
-    fleet = Fleet(show, net.hosts(show, 4 if way == "rolling" else 3))
+    fleet = Fleet(show, net.hosts(show, 4 if way.endswith("rolling") else 3), key_files=not way.startswith("init"))
     fleet.begin()
     if way == "rolling":
         Rolling(fleet, release, old, new).play()
-    elif way == "at-once":
+    elif way == "init-rolling":
+        RollingHosts(fleet, release, old, new).play()
+    elif way.endswith("at-once"):
         Rolling(fleet, release, old, new).play_at_once()
     else:
         early_writes.play(fleet, release, new)
