@@ -2,7 +2,8 @@
 
 The routes and their roles come from /openapi.json. `refusals` has the rules. The node
 runs four times: without a token file, with a token file, also with TLS, and with
-`--api-insecure`. With TLS, there is another client that has a certificate. Each time,
+`--api-insecure`. With TLS, there is another client that has a certificate. Then come a
+worker of `dui join` and its manager of `dui init`, with tokens of the cluster. Each time,
 every client sends three requests to every route, over loopback and from another host.
 The first one is an ordinary request. The second one has a foreign host name, as after
 DNS rebinding. The third one comes from a foreign web page. The paths contain members
@@ -15,10 +16,11 @@ import json
 import re
 import ssl
 
-from tests.harness import lab, net, verdict
+from tests.harness import joined, lab, net, verdict
 from tests.harness.nodes import connection_to
 
 CLOSED, BY_TOKEN, TLS, OPEN = "no token file", "--token-file", "--token-file and TLS", "--api-insecure"
+INIT, JOIN = "a manager of dui init", "a worker of dui join"
 NO_TOKEN, WRONG_TOKEN, CERTIFICATE = "no token", "wrong token", "certificate"
 PROGRAM, FOREIGN_HOST, FOREIGN_ORIGIN = "plain", "foreign Host", "foreign Origin"
 REQUESTS = {PROGRAM: {}, FOREIGN_HOST: {"Host": "evil.example"}, FOREIGN_ORIGIN: {"Origin": "http://evil.example"}}
@@ -40,7 +42,7 @@ UNEXPLAINED = {"unknown_path", "wrong_method", "internal", "tokens_not_read", "o
 def refusals(mode, route, client, request, place):
     """The codes of all rules that refuse this request. Empty if the request must be served."""
     _, path, role = route
-    by_token = mode in (BY_TOKEN, TLS)
+    by_token = mode in (BY_TOKEN, TLS, INIT, JOIN)
     codes = set()
     if role is None and path != "/metrics":
         return codes  # health checks need no token, and can use any host name
@@ -89,6 +91,24 @@ def main(show):
             known[CERTIFICATE] = {}, context(files, certificate=True)
         table(show, mode, found, known, node, {HERE: home, BEYOND: other})
         cluster.end()
+    of_init(show, found, clients, home, other)
+
+
+def of_init(show, found, clients, home, other):
+    town = joined.Joined(show, other)
+    manager = town.run(home, "init", "--metrics-token")
+    worker = town.run(other, "join", manager.tickets()[1], "--metrics-token")
+    town.settle()
+    town.ca.write_text(town.dui(home, "tls", "ca"))
+    tls = ssl.create_default_context(cafile=town.ca)
+    known = {client: (headers, tls) for client, headers in clients.items()}
+    for role in lab.ROLES:
+        token = town.dui(home, "token", "create", "--role", role, "--name", role).strip()
+        town.until("the worker knows the token", lambda token=token: town.status(other, token) == 200)
+        known[role] = {"Authorization": f"Bearer {token}"}, tls
+    # The worker comes first, because each node leaves at the end of its table.
+    table(show, JOIN, found, known, worker, {HERE: other, BEYOND: home})
+    table(show, INIT, found, known, manager, {HERE: home, BEYOND: other})
 
 
 def context(files, certificate=False):
