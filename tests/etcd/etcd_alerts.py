@@ -53,8 +53,15 @@ PROBES = ("/livez", "/livez?verbose", "/livez/serializable_read", "/readyz", "/r
 
 
 class Managers(stores.Dui):
-    def command(self, number):
-        return [*super().command(number), "--quota-bytes", QUOTA_BYTES]
+    def __init__(self, show):
+        self.files = show.certificates("127.0.0.1")[1]
+        flags = "--quota-bytes", QUOTA_BYTES, "--client-ca", self.files / "ca.pem", "--token-file", show.tokens()[0]
+        super().__init__(show, MEMBERS, show.dir / "dui", 20_000, flags)
+
+    def health_of_all(self, number):
+        """The exit code. For `--cluster`, etcdctl lists the members without a login, so it needs a certificate."""
+        return etcdctl(self, self.places[number], "--cert", self.files / "client.pem",
+                       "--key", self.files / "client.key", "endpoint", "health", "--cluster")
 
     def has_failed_member(self, number):
         members = json.loads(self.ask(self.places[number], "GET", "/v1/members")[1])["members"]
@@ -69,7 +76,7 @@ def main(show):
     show.binary = lab.binary()
     lab.enter_namespace()
     with_leader, without_leader = probes_of_etcd(show)
-    dui = Managers(show, MEMBERS, show.dir / "dui", 20_000)
+    dui = Managers(show)
     dui.leader()
     for place in dui.places:
         net.wait_for("each manager is healthy",
@@ -78,7 +85,7 @@ def main(show):
     start_prometheus(show, dui)
     healthy(show, dui)
     compare(show, "with a leader", probe(dui, dui.places[0]), with_leader)
-    code = etcdctl(dui, dui.places[0], "endpoint", "health", "--cluster")
+    code = dui.health_of_all(0)
     show.must(code == 0, f"all members live: `etcdctl endpoint health --cluster` exits with {code}")
 
     leader = dui.leader()
@@ -98,7 +105,7 @@ def main(show):
     net.wait_for("a new leader", lambda: etcdctl(dui, dui.places[last], "endpoint", "health") == 0, PROBE_S)
     prometheus.until(f"{CHANGES} counts the new leader",
                      lambda: values(CHANGES).get(dui.places[last], 0) > changes, FIRES_S)
-    code = etcdctl(dui, dui.places[last], "endpoint", "health", "--cluster")
+    code = dui.health_of_all(last)
     show.must(code == 1, f"one member is dead: `etcdctl endpoint health --cluster` exits with {code}")
 
     dui.members[second].kill()

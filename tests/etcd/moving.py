@@ -434,7 +434,8 @@ class Moving(unittest.TestCase):
         self.assertEqual(len(dui.answer(place, "cluster/member/list")["members"]), 3)
 
     def test_a_dead_voter_keeps_its_advertised_url_and_fails_the_health_check(self):
-        dui = Flagged(self.stage, 3, "--advertise-client-url", "https://localhost:{}")
+        # For `--cluster`, etcdctl lists the members without a login. Nodes that demand tokens refuse that.
+        dui = Flagged(self.stage, 3, "--advertise-client-url", "http://localhost:{}", key_files=True)
         leader = dui.leader()
         asked, dead = dui.places[leader], (leader + 1) % 3
         for place in dui.places:
@@ -443,11 +444,10 @@ class Moving(unittest.TestCase):
         failed = [self.stage.binary, "members", "--addr", asked, "--state", "failed", "-o", "name"]
         net.wait_for("the voter has failed", lambda: run(*failed).stdout, PATIENCE_S)
         urls = {member["name"]: member["clientURLs"] for member in dui.call(asked, "cluster/member/list")["members"]}
-        self.assertEqual(urls, {f"m{number}": [f"https://localhost:{port}"] for number, port in enumerate(dui.ports)})
-        health = run(peers.etcdctl(), "--endpoints", dui.access.url(asked), *dui.access.etcdctl(),
-                     "--command-timeout=1s", "endpoint", "health", "--cluster")
+        self.assertEqual(urls, {f"m{number}": [f"http://localhost:{port}"] for number, port in enumerate(dui.ports)})
+        health = run(peers.etcdctl(), "--endpoints", asked, "--command-timeout=1s", "endpoint", "health", "--cluster")
         self.assertEqual(health.returncode, 1, health.stderr)
-        self.assertIn(f"https://localhost:{dui.ports[dead]} is unhealthy", health.stdout + health.stderr)
+        self.assertIn(f"http://localhost:{dui.ports[dead]} is unhealthy", health.stdout + health.stderr)
 
     def test_raised_limits_hold_through_a_follower_and_a_restart(self):
         dui = Flagged(self.stage, 3, "--max-request-bytes", "10485760", "--max-txn-ops", "2000")

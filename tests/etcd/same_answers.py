@@ -99,7 +99,8 @@ class Fixed(unittest.TestCase):
         for options, is_long in ({}, True), ({"limit": 50, "sort_order": 2}, True), ({"count_only": True}, False):
             whole = self.pair.by_grpc("kv/range", ALL | options)
             *first, last = (self.pair.dui.comparable(messages.decode("Streamed", it))["range_response"]
-                            for it in stream(messages.encode("Range", ALL | options)))
+                            for it in stream(messages.encode("Range", ALL | options),
+                                              metadata=self.pair.dui.metadata()))
             self.assertEqual([set(it) for it in first], [{"kvs"}] * len(first))
             entries = [entry for part in (*first, last) for entry in part.get("kvs", [])]
             self.assertEqual((last | {"kvs": entries}, len(first) > 3), ({"kvs": []} | whole, is_long))
