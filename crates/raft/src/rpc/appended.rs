@@ -2,11 +2,14 @@
 //!
 //! openraft's own answer repeats log ids of the request. Ours leaves them to the sender, who knows
 //! them. It has no place for openraft's hint about a conflict: see `group/probes`.
+//!
+//! Earlier releases had a type of openraft here, which openraft has removed. Ours has the same
+//! variants, methods and conversion, so that their programs need only another `use`.
 
 use std::fmt;
 
 use openraft::RaftTypeConfig;
-use openraft::raft::{AppendError, AppendResult};
+use openraft::raft::{AppendError, AppendResult, StreamAppendError, StreamAppendResult};
 use openraft::type_config::alias::{LogIdOf, VoteOf};
 
 use crate::types::{LogId, Types};
@@ -36,6 +39,12 @@ impl<C: RaftTypeConfig> fmt::Display for AppendEntriesResponse<C> {
     }
 }
 
+impl From<StreamAppendResult<Types>> for AppendEntriesResponse<Types> {
+    fn from(result: StreamAppendResult<Types>) -> Self {
+        Self::of(result.map_err(Into::into))
+    }
+}
+
 impl AppendEntriesResponse<Types> {
     /// Whether this is [`Self::Success`].
     pub fn is_success(&self) -> bool {
@@ -45,6 +54,24 @@ impl AppendEntriesResponse<Types> {
     /// Whether this is [`Self::Conflict`].
     pub fn is_conflict(&self) -> bool {
         *self == Self::Conflict
+    }
+
+    /// This answer to a request for the records after `before`, up to `last`, as in a stream.
+    ///
+    /// # Panics
+    /// If it is a conflict and `before` is `None`. So it is not for an answer from the network.
+    pub fn into_stream_result(
+        self,
+        before: Option<LogId>,
+        last: Option<LogId>,
+    ) -> StreamAppendResult<Types> {
+        match self {
+            Self::PartialSuccess(id) => Ok(id),
+            other => other
+                .into_result(before, last)
+                .expect("a conflict is about the record before the request")
+                .map_err(Into::into),
+        }
     }
 
     pub(crate) fn of(result: AppendResult<Types>) -> Self {

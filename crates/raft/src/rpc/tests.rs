@@ -219,6 +219,19 @@ fn an_answer_that_does_not_fit_its_request_never_reaches_the_library() {
 }
 
 #[test]
+fn an_answer_converts_to_that_of_a_stream_and_back() {
+    use AppendEntriesResponse::{Conflict, HigherVote, PartialSuccess, Success};
+    let at = |index| Some(id(3, ANN, index));
+    for answer in [Success, Conflict, HigherVote(Vote::new(9, RaftId(BO)))] {
+        let streamed = answer.clone().into_stream_result(at(2), at(5));
+        assert_eq!(AppendEntriesResponse::from(streamed), answer);
+    }
+    assert_eq!(Success.into_stream_result(at(2), at(5)), Ok(at(5)));
+    let partial = PartialSuccess(at(3)).into_stream_result(at(2), at(5));
+    assert_eq!(partial, Ok(at(3)));
+}
+
+#[test]
 fn too_many_records_are_refused_before_they_take_memory() {
     let blank = Entry {
         log_id: id(3, ANN, 0),
