@@ -13,7 +13,6 @@ otherwise the show would prove nothing. A holder whose session outlives its writ
 """
 
 import collections
-import json
 import os
 import random
 import shutil
@@ -58,7 +57,8 @@ def main(show):
     with faults.disks(show, hosts):
         town = faults.Town(show, hosts, random.Random(25))
         flags = hosts[-1].access.flags("-ca", "-token")
-        turns = json.loads(hosts[-1].sh(loader.program, *flags, "-n", LOCKERS_EACH * len(kinds), "turns", NODE))
+        taking = hosts[-1].inside(loader.program, *flags, "-n", LOCKERS_EACH * len(kinds), "turns", NODE)
+        turns = stores.Running(show, taking).result(2 * FIRST_S)
         show.judge("a lock that is released belongs to the next one after", turns["free_ms"], "ms",
                    worst_max=FREE_MS_MAX)
         files = {kind: show.dir / OWN_STORES.get(kind, "store") for kind in kinds}
