@@ -6,7 +6,8 @@ files. A sixth host on the same network sends packets with forged senders, and s
 recorded packets again. It also opens connections to every port of every node. See
 `outsider_udp.py` and `outsider_tcp.py`. Each attack takes two minutes. Meanwhile the
 show runs ordinary commands on one node after another. They read the health and the
-members, and write an entry that all nodes must acknowledge.
+members, and write an entry that all nodes must acknowledge. All this is done to a
+cluster of `dui init`, and then to one with key files.
 """
 
 import argparse
@@ -14,7 +15,7 @@ import pathlib
 import subprocess
 import time
 
-from tests.harness import lab, net, scales, verdict
+from tests.harness import faults, lab, net, scales, verdict
 
 MANAGERS, NODES = 3, 5
 FILES = 1_024
@@ -23,29 +24,42 @@ CONNECTIONS = 600
 ANSWER_S_MAX = 1.0
 ATTACK_S = 120
 
-TCP = {kind: [("outsider_tcp", CONNECTIONS, kind)] for kind in ("idle", "slow", "half")}
+TCP = {kind: [("outsider_tcp", CONNECTIONS, kind)] for kind in ("idle", "slow", "half", "tls")}
 UDP = {
     # One process is not fast enough.
     "forged packets": [("outsider_udp", "flood", FLOOD // SENDERS, "KEY")] * SENDERS,
     "replayed beacons": [("outsider_udp", "beacons", BEACONS, "RECORD")],
 }
 ATTACKS = {**UDP, **{f"{kind} connections": attack for kind, attack in TCP.items()}}
-ATTACKS["all of it"] = sum(ATTACKS.values(), [])
+ATTACKS["all of it"] = sum((attack for attack in ATTACKS.values() if attack is not TCP["tls"]), [])
+KINDS = ("init", "key-files")
 
 
 def main(show):
+    top = show.dir
+    for kind in ARGS.kinds:
+        show.say(f"     a cluster of {kind}:")
+        lab.enter_namespace()
+        show.dir = top / kind
+        show.dir.mkdir()
+        try:
+            play(show, key_files=kind == "key-files")
+        finally:
+            show.end_processes()
+            show.dir = top
+
+
+def play(show, key_files):
     hosts = net.hosts(show, NODES + 1)
-    cluster = net.HostCluster(show, hosts[:NODES], key=show.key_file(), data=True, wrap=net.with_files(FILES))
-    outsider = hosts[NODES]
+    town = faults.Managers(show, hosts[:NODES], None, MANAGERS, key_files, wrap=net.with_files(FILES))
+    cluster, outsider = town.cluster, hosts[NODES]
     # Record the beacons at the start. Nodes that know one another send hardly any beacons.
     record = show.dir / "beacons"
     recorder = show.spawn(outsider.inside(*lab.module("tests.security.outsider_udp"), "record", record,
                                           *[host.ip for host in hosts[:NODES]]))
     net.wait_for("the outsider listens", record.exists, 10)
-    for number in range(NODES):
-        manager = number < MANAGERS
-        flags = ["--expect", str(MANAGERS)] if manager else []
-        cluster.start(*flags, role="manager" if manager else "worker")
+    for host in town.hosts:
+        town.start(host)
     cluster.wait_all_see_all(60)
     cluster.wait("all name one leader", cluster.leader, 30)
     recorder.kill()
@@ -53,7 +67,9 @@ def main(show):
     show.must(heard > 0, f"{heard} beacons recorded")
     ask(show, cluster, 10)
     for name in ARGS.only or ATTACKS:
-        attack(show, cluster, outsider, name)
+        # With key files, no port has TLS.
+        if not (key_files and ATTACKS[name] is TCP["tls"]):
+            attack(show, cluster, outsider, name)
     cluster.confirm(show)
 
 
@@ -114,7 +130,9 @@ def ask(show, cluster, seconds):
         number += 1
         for command, *argv in (["health"], ["members"], ["put", f"outsider/{number % 100}", number, "--ack", "all"]):
             before = time.monotonic()
-            done = subprocess.run(node.host.inside(show.binary, command, *argv), capture_output=True, text=True)
+            # A worker's own token may not write.
+            words = node.host.access.command(show.binary, command) if command == "put" else [show.binary, command]
+            done = subprocess.run(node.host.inside(*words, *argv), capture_output=True, text=True)
             took[command].append(time.monotonic() - before)
             if done.returncode != 0:
                 failed.append(f"{command} at {node.name}: {done.stderr.strip()[:200]}")
@@ -124,13 +142,14 @@ def ask(show, cluster, seconds):
 
 parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
 parser.add_argument("--only", action="append", choices=ATTACKS, help="one attack; the show is all of them")
+parser.add_argument("--kinds", nargs="+", choices=KINDS, default=KINDS, help="of clusters")
 parser.add_argument("--seconds", type=float, default=ATTACK_S, help="of each attack")
 if __name__ == "__main__":
     ARGS = parser.parse_args()
-    if ARGS.only or ARGS.seconds < ATTACK_S:
-        verdict.trial(f"a full run has every attack, for {ATTACK_S} s each")
+    if ARGS.only or ARGS.seconds < ATTACK_S or set(ARGS.kinds) != set(KINDS):
+        verdict.trial(f"a full run has both kinds of cluster and every attack, for {ATTACK_S} s each")
     verdict.run("outsider", main, limits=[
-        f"a host without the key, {FILES:,} open files for each node, {ARGS.seconds:.0f} s each and then all together: "
+        f"{' and '.join(ARGS.kinds)}: a host without the key, {FILES:,} open files for each node, {ARGS.seconds:.0f} s each and then all together: "
         f"{FLOOD:,} packets a second from forged sources, {BEACONS:,} replayed beacons a second, "
         f"{CONNECTIONS} idle, {CONNECTIONS} slow and {CONNECTIONS} half-open connections to each port of each node",
         f"nobody failed, `dui health` and `dui members` in {ANSWER_S_MAX:.0f} s, every `dui put --ack all` acknowledged, "
