@@ -8,10 +8,18 @@ node must end with exit code 78, or log which action it tries again. If it fails
 the node must continue, and log which action has failed. Afterwards the node is started
 without errors. It must still have its id, its cluster, its fencing token, its term and
 every acknowledged entry.
+
+The manager is one of `dui run`, and then one of `dui init`. That one must also keep its
+CA, its tokens, its revocations and its expulsions. Last, the calls of `dui init --restore`
+fail. It must restore the backup, or say why not. Then the same line must work.
 """
 
+import argparse
 import collections
 import concurrent.futures
+import contextlib
+import functools
+import json
 import os
 import pathlib
 import re
@@ -21,11 +29,16 @@ import subprocess
 import threading
 import time
 
-from tests.harness import lab, verdict
-from tests.harness.nodes import FellShort, Node
+from tests.harness import lab, net, verdict
+from tests.harness.access import OPEN, Access
+from tests.harness.nodes import FellShort, Node, ask, tail
 
 ERRORS = ["EIO", "ESTALE", "EACCES", "ENFILE", "ENOSPC"]
-INJECTIONS_MIN = 500
+# For each kind of manager.
+INJECTIONS_MIN = {"run": 500, "init": 600, "restore": 200}
+HOST_FILES = re.compile(r"host\.papers|bulletin|local\.token|ca\.pem")
+# A start compares these files with what they must contain, and writes one anew if it cannot read it.
+REWRITTEN = ("/host.papers", "/local.token", "/ca.pem")
 PARALLEL = int(os.environ.get("DUI_PARALLEL", "4"))
 # The first calls of one kind on one file by one thread. Each of them fails in a separate sample.
 NTH_MAX = 3
@@ -33,10 +46,10 @@ NTH_MAX = 3
 CALLS = ("open openat openat2 read pread64 readv write pwrite64 writev fsync fdatasync ftruncate fallocate lseek flock fcntl "
          "mkdir mkdirat rename renameat renameat2 unlink unlinkat rmdir readlink readlinkat getdents64 stat lstat fstat "
          "newfstatat statx access faccessat faccessat2 dup chmod fchmod").split()
-# Events that report a failed action. The node tries each of these actions again.
+# Events and conditions that report a failed action. The node tries each of these actions again.
 NAMED = {"storage_failed", "entries_not_stored", "entries_not_compacted", "managers_log_failed", "group_stopped",
          "group_not_started", "bootstrap_not_written", "old_data_not_moved", "managers_log_waits",
-         "managers_log_not_compacted", "disk_not_measured"}
+         "managers_log_not_compacted", "disk_not_measured", "not_renewed", "file_not_in_use"}
 # After these, it has another way, and must go on to lead.
 WORKED_AROUND = {"managers_log_in_memory", "cluster_tokens_not_read"}
 
@@ -49,10 +62,10 @@ class Sample:
     counter = iter(range(10**6))
     lock = threading.Lock()
 
-    def __init__(self, show, base):
+    def __init__(self, show, base, cluster=None):
         with self.lock:
             self.number = next(self.counter)
-        self.show = show
+        self.show, self.cluster = show, cluster
         self.data = show.dir / f"d{self.number}"
         shutil.copytree(base, self.data)
         self.starts = 0
@@ -62,11 +75,28 @@ class Sample:
     def start(self, *prefix):
         self.starts += 1
         self.log = str(self.show.dir / f"{self.number}-{self.starts}.log")
-        argv = [*prefix, self.show.binary, "run", "--log-format", "json", "--cluster", f"c{self.show.name}",
-                "--name", "ann", "--expect", "1", "--data-dir", self.data, "--discovery", "none",
-                "--client-port", "0", "--health-port", "0", "--peer-port", "0"]
-        self.node = Node(self.show, argv, self.log)
+        self.out = self.show.dir / f"{self.number}-{self.starts}.out"
+        self.out.touch()
+        argv = [*prefix, self.show.binary, *self.line(), "--log-format", "json", "--cluster", f"c{self.show.name}",
+                "--name", "ann", "--data-dir", self.data, "--discovery", "none"]
+        self.node = Node(self.show, argv, self.log, self.out)
+        access = self.cluster.access if self.cluster else OPEN
+        self.node.headers, self.node.tls = access.headers, access.tls
         return self.node
+
+    def line(self):
+        return ["run", "--expect", "1", "--client-port", "0", "--health-port", "0", "--peer-port", "0"]
+
+    def worker_line(self):
+        return ["run", "--role", "worker", "--join", self.node.peer]
+
+    def change_rights(self):
+        """Runs the commands that only a cluster of `dui init` has. Returns the refusals."""
+        return []
+
+    def lost_rights(self):
+        """What these commands have done, and no longer holds."""
+        return []
 
     def wait(self, what, condition, timeout_s=20):
         deadline = time.monotonic() + timeout_s
@@ -99,7 +129,7 @@ class Sample:
     def named(self):
         """The failed actions that the node has reported."""
         self.node.read()
-        return {line["event"] for line in self.node.lines} & (NAMED | WORKED_AROUND)
+        return {line.get("condition", line["event"]) for line in self.node.lines} & (NAMED | WORKED_AROUND)
 
     def facts(self):
         """Facts that must never be lost or decrease."""
@@ -150,7 +180,110 @@ class Sample:
     def remove(self):
         shutil.rmtree(self.data, ignore_errors=True)
         for path in self.show.dir.glob(f"{self.number}[-.]*"):
-            path.unlink()
+            shutil.rmtree(path) if path.is_dir() else path.unlink()
+
+
+class Founded:
+    """What the operator of a cluster of `dui init` has. Each copy of its data directory is the same cluster."""
+
+    def __init__(self, show, data):
+        ca = shutil.copy(data / "ca.pem", show.dir / "ca.pem")
+        self.access = Access(ca, (data / "local.token").read_text().strip())
+        self.backup, self.secrets = show.dir / "backup", show.dir / "secrets"
+        # The status that each token must get, the invitation for workers, and the fingerprint of the key.
+        self.tokens, self.ticket, self.key = {}, "", ""
+
+
+class HostSample(Sample):
+    """A manager of `dui init`. Its invitation has its ports, so they are the default ones."""
+
+    def __init__(self, show, base, cluster=None):
+        super().__init__(show, base, cluster)
+        self.tokens = dict(cluster.tokens) if cluster else {}
+        # None if the command has given no answer.
+        self.has_expelled = False
+
+    def line(self):
+        return ["run"] if self.cluster else ["init", "--bind", "127.0.0.1"]
+
+    def worker_line(self):
+        return ["join", self.cluster.ticket, "--name", "bo", "--data-dir", f"{self.log}.data"]
+
+    def make_tokens(self, prefix):
+        """One is kept, and one is revoked."""
+        for name in f"{prefix}-kept", f"{prefix}-revoked":
+            token = self.node.post("/v1/tokens", json.dumps({"name": name, "role": "read"}))["token"]
+            if name.endswith("kept"):
+                self.tokens[token] = 200
+            elif self.node.answer("DELETE", f"/v1/tokens/{name}")[0] in (200, 204):
+                self.tokens[token] = 401
+
+    def change_rights(self):
+        try:
+            self.make_tokens("run")
+            self.wait("the worker is listed", lambda: "bo" in self.hosts())
+            self.has_expelled = None
+            self.node.post("/v1/members/bo/expel")
+            self.has_expelled = True
+        except FellShort as short:
+            return [str(short)]
+        self.wait("the key is changed", lambda: self.has_new_key() and not self.node.get("/v1/rollout")["steps_left"], 40)
+        return []
+
+    def hosts(self):
+        return {host["name"] for host in self.node.get("/v1/hosts")["hosts"]}
+
+    def has_new_key(self):
+        return self.node.get("/v1/self")["key"] != self.cluster.key
+
+    def lost_rights(self):
+        def wrong():
+            statuses = {ask(self.node.client, "GET", "/v1/members", None, Access(token=token).headers,
+                            self.node.tls)[0] == status for token, status in self.tokens.items()}
+            lost = ["a token or a revocation"] * (False in statuses)
+            lost += ["the expulsion"] * (self.has_expelled is True and "bo" in self.hosts())
+            return lost + ["the cluster key"] * (self.has_expelled not in (None, self.has_new_key()))
+
+        # A node that was killed while it could not store the tokens gets them from the log again.
+        with contextlib.suppress(FellShort):
+            self.wait("the rights are as before", lambda: not wrong())
+        # Commands on the host read these files.
+        derived = {"ca.pem": self.cluster.access.ca.read_text(), "local.token": self.cluster.access.token}
+        return wrong() + [file for file, text in derived.items()
+                          if (self.data / file).read_text().strip() != text.strip()]
+
+
+class RestoreSample(HostSample):
+    """`dui init --restore` in an empty directory. It also prints plain text, so its log is only searched."""
+
+    def line(self):
+        return ["init", "--bind", "127.0.0.1", "--restore", self.cluster.backup, "--secrets", self.cluster.secrets]
+
+    def said(self):
+        return self.out.read_text() + pathlib.Path(self.log).read_text()
+
+    def outcome(self):
+        """None while the command is at work."""
+        has_ended, said = self.ended(), self.said()
+        if "restored already" in said:
+            return "restored already"
+        if has_ended:
+            has_reason = re.search(r'^dui: .|"start_failed"', said, re.MULTILINE)
+            return f"exit {self.node.process.exit}" + ("" if has_reason else " without a reason")
+        if "The backup is restored" in said or "no lines for other hosts" in said:
+            return "went on"
+        named = sorted(event for event in NAMED if f'"{event}"' in said)
+        return "retried: " + ",".join(named) if named else None
+
+    def has_backup(self, facts):
+        """Whether the old CA and the old token lead to the entries of the backup."""
+        access = Access(self.cluster.access.ca, next(token for token, status in self.tokens.items() if status == 200))
+        with contextlib.suppress(OSError):
+            pages = [ask("127.0.0.1:7777", "GET", f"/v1/{kind}?prefix=base/", None, access.headers, access.tls)[1]
+                     for kind in ("shared", "consistent")]
+            wanted = {key for key in facts["entries"] if key.startswith("base/")}
+            return all({entry["key"] for entry in json.loads(page).get("entries", [])} == wanted for page in pages)
+        return False
 
 
 def act(sample):
@@ -166,8 +299,8 @@ def act(sample):
         time.sleep(0.02)
     # A new member changes a view, which is in the managers' log. It also
     # changes the known peers, which are in the state.
-    worker = Node(sample.show, [sample.show.binary, "run", "--log-format", "json", "--cluster", f"c{sample.show.name}",
-                                "--role", "worker", "--discovery", "none", "--join", node.peer, "--client-port", "0",
+    worker = Node(sample.show, [sample.show.binary, *sample.worker_line(), "--log-format", "json",
+                                "--cluster", f"c{sample.show.name}", "--discovery", "none", "--client-port", "0",
                                 "--health-port", "0", "--peer-port", "0"], sample.log + ".worker")
     try:
         deadline = time.monotonic() + 3
@@ -178,6 +311,8 @@ def act(sample):
             if any(line["event"] in ("group_stopped", "group_not_started") for line in node.lines):
                 break
             time.sleep(0.05)
+        if sample.changes_rights:
+            refused += sample.change_rights()
         # An operator creates a new group. The node also writes a promise.
         if sample.recovers:
             try:
@@ -191,17 +326,20 @@ def act(sample):
     return acked, refused
 
 
-def prepare(show):
+def prepare(show, kind, empty):
     """Creates a data directory with every kind of file: entries, a checkpoint, a
-    snapshot and old data.
+    snapshot and old data. Returns its sample, and the facts.
     """
-    empty = show.dir / "empty"
-    empty.mkdir()
-    sample = Sample(show, empty)
+    sample = kind(show, empty)
     node = sample.start()
+    if kind is HostSample:
+        sample.wait("the cluster is founded", lambda: "Both lines" in sample.out.read_text(), 60)
+        sample.cluster = Founded(show, sample.data)
+        node.headers, node.tls = sample.cluster.access.headers, sample.cluster.access.tls
     sample.led()
     for number in range(20):
         node.put(f"/v1/shared/base/{number}?ack=1", b"x" * 100)
+        node.put(f"/v1/consistent/base/{number}", b"x" * 100)
     before = node.get("/v1/leader")["cluster_id"]
     node.post("/v1/recover?quorum=true&force=true")
     sample.wait("recovered", lambda: sample.led()["cluster_id"] != before)
@@ -209,8 +347,14 @@ def prepare(show):
     # Start the node once more. Some files are only created by a second start.
     sample.start()
     facts = sample.facts()
+    if cluster := sample.cluster:
+        sample.make_tokens("base")
+        cluster.tokens, cluster.key = sample.tokens, sample.node.get("/v1/self")["key"]
+        cluster.ticket = sample.node.post("/v1/invitations", "{}")["token"]
+        net.sh(show.binary, "backup", cluster.backup)
+        net.sh(show.binary, "backup", "--secrets", cluster.secrets)
     sample.kill()
-    return sample.data, facts
+    return sample, facts
 
 
 def calls_of(path, data):
@@ -236,10 +380,9 @@ def calls_of(path, data):
     return most
 
 
-def record(show, base):
-    """Returns all calls during the start, and all calls after it."""
-    sample = Sample(show, base)
-    sample.recovers = True
+def record(new, base):
+    """Returns all calls during the start, and all calls after it. `new` makes a sample."""
+    sample = new()
     trace = f"trace={','.join(CALLS)}"
     sample.start(shutil.which("strace"), "-f", "-y", "-s", "300", "-o", sample.trace, "-e", trace)
     sample.led(60)
@@ -248,8 +391,8 @@ def record(show, base):
     at_start = calls_of(sample.trace, sample.data)
     # Each start writes a new log with the next number. The samples have already started once.
     sample.remove()
-    sample = Sample(show, base)
-    sample.recovers = True
+    sample = new()
+    sample.recovers = sample.changes_rights = True
     sample.start()
     sample.led()
     sample.attach("-y", "-s", "300", "-e", trace)
@@ -264,6 +407,18 @@ def record(show, base):
     sample.kill()
     sample.remove()
     return at_start, running
+
+
+def record_restore(new):
+    sample = new()
+    sample.start(shutil.which("strace"), "-f", "-y", "-s", "300", "-o", sample.trace, "-e", f"trace={','.join(CALLS)}")
+    if net.wait_for("the restore ends", sample.outcome, 60) != "went on":
+        raise FellShort(f"the restore fails without an error: {tail(sample.log)}")
+    time.sleep(1)
+    sample.kill()
+    # The group has another name each time.
+    return {point: count for point, count in calls_of(sample.trace, sample.data).items()
+            if not point[0].startswith("/raft/")}
 
 
 def points(most):
@@ -286,9 +441,9 @@ def verify(sample, facts, acked):
         if not sample.ready_or_ended():
             return [f"does not start: exit {sample.node.process.exit}"]
         now = sample.facts()
+        wrong = sample.lost_rights()
     finally:
         sample.kill()
-    wrong = []
     if now["id"] != facts["id"]:
         wrong.append("another id")
     if now["cluster"] not in sample.clusters:
@@ -303,11 +458,15 @@ def verify(sample, facts, acked):
     return wrong
 
 
-def at_start(show, base, facts, point, error):
+def at_start(new, facts, point, error):
     """Runs one start with an error. Returns the result and the lost facts."""
     file, call, nth = point
-    sample = Sample(show, base)
+    sample = new()
     sample.clusters = {facts["cluster"]}
+    # The link keeps the file, so that a new one cannot get its number.
+    old = sample.show.dir / f"{sample.number}.link"
+    if file in REWRITTEN:
+        old.hardlink_to(f"{sample.data}{file}")
     sample.start(shutil.which("strace"), "-f", "-qq", "--seccomp-bpf", "-o", sample.trace,
                  *options(sample, file, call, nth, error))
     came = "?"
@@ -315,9 +474,15 @@ def at_start(show, base, facts, point, error):
         if sample.ready_or_ended():
             # The first call of each thread fails. So the node tries again until the show ends it.
             sample.wait("led, or said why not", lambda: sample.named() & NAMED or sample.leader(), 40)
+            # A host stores its papers and its tokens beside the election, or after it.
+            if HOST_FILES.search(file) and file.endswith(".new"):
+                with contextlib.suppress(FellShort):
+                    sample.wait("said", sample.named, 3)
             sample.kill()
             named = sorted(sample.named())
             came = "retried: " + ",".join(named) if named else "went on"
+            if came == "went on" and file in REWRITTEN and not old.samefile(f"{sample.data}{file}"):
+                came = "retried: written anew"
         else:
             came = f"exit {sample.node.process.exit}"
             if sample.node.process.exit == 78:
@@ -333,11 +498,12 @@ def at_start(show, base, facts, point, error):
     return hits, came, wrong
 
 
-def running(show, base, facts, point, error):
+def running(new, facts, point, error):
     """Makes one call fail while the node runs."""
     file, call, nth = point
-    sample = Sample(show, base)
+    sample = new()
     sample.recovers = not file.startswith("/entries") and "/log-" not in file
+    sample.changes_rights = bool(HOST_FILES.search(file)) or "/log-" in file and file.startswith("/raft/")
     sample.start()
     acked, came, alive = set(), "?", False
     try:
@@ -373,14 +539,45 @@ def running(show, base, facts, point, error):
     return hits, came, wrong
 
 
-def play(show, what, function, base, facts, most):
+def restoring(new, facts, point, error):
+    """Runs a restore with an error, and then the same line without one."""
+    sample, wrong = new(), []
+    sample.start(shutil.which("strace"), "-f", "-qq", "--seccomp-bpf", "-o", sample.trace, *options(sample, *point, error))
+    try:
+        came = net.wait_for(f"the restore ends, or says why not; {sample.log}", sample.outcome, 60)
+        if came == "went on":
+            net.wait_for(f"the restored entries; {sample.log}", lambda: sample.has_backup(facts) or sample.ended(), 60)
+    except FellShort as short:
+        came = f"stuck: {short}"
+    sample.kill()
+    if hits := sample.injected():
+        sample.start()
+        with contextlib.suppress(FellShort):
+            net.wait_for("the restored entries", lambda: sample.has_backup(facts) or sample.ended(), 60)
+        if not sample.has_backup(facts):
+            wrong.append(f"the same line does not restore: {sample.log}")
+        sample.kill()
+    if not wrong and is_allowed("restore", came):
+        sample.remove()
+    return hits, came, wrong
+
+
+def is_allowed(what, came):
+    # The restore is a command to the node that has started, and a command fails with 1.
+    ends = ("exit 78", "exit 1") if what == "restore" else ("exit 78",)
+    return came in ends or came.startswith(("retried", "refused", "went on"))
+
+
+def play(show, what, function, new, facts, most):
     """Runs every point with every error. Returns the number of errors, the lost
     facts and other problems.
     """
-    jobs = [(point, error) for point in points(most) for error in ERRORS]
+    jobs = [(point, error) for point in points(most) if re.search(ARGS.only, f"{what} {point[0]} {point[1]}")
+            for error in ARGS.errors]
     done, lost, short, quiet = 0, [], [], collections.Counter()
-    with concurrent.futures.ThreadPoolExecutor(PARALLEL) as pool:
-        results = pool.map(lambda job: function(show, base, facts, *job), jobs)
+    # Each thread has a network of its own, so that the copies of the manager never meet.
+    with concurrent.futures.ThreadPoolExecutor(PARALLEL, initializer=lab.enter_namespace) as pool:
+        results = pool.map(lambda job: function(new, facts, *job), jobs)
         for ((file, call, nth), error), (hits, came, wrong) in zip(jobs, results):
             show.say(f"     {what} {file or '/'} {call} {nth} {error}: {hits} hit, {came}"
                      + (f"; LOST: {', '.join(wrong)}" if wrong else ""))
@@ -390,7 +587,7 @@ def play(show, what, function, base, facts, most):
                 quiet[call] += 1
             if wrong:
                 lost.append(f"{file} {call} {error}")
-            if hits and not came.startswith(("exit 78", "retried", "refused", "went on")) or "without" in came:
+            if hits and not is_allowed(what, came) or "without a reason" in came:
                 short.append(f"{file} {call} {error}: {came}")
     show.say(f"     {what}: {done} of {len(jobs)} hit; nobody noticed: "
              + (", ".join(f"{call} {count}" for call, count in sorted(quiet.items())) or "none"))
@@ -399,28 +596,57 @@ def play(show, what, function, base, facts, most):
 
 def main(show):
     lab.need("strace", "apt-get install strace")
-    base, facts = prepare(show)
-    show.say(f"     a manager: {facts['id'][:8]}, cluster {facts['cluster'][:8]}, token {facts['revision']}, "
-             f"{len(facts['entries'])} entries")
-    begin, later = record(show, base)
-    for what, most in (("start", begin), ("running", later)):
+    empty = show.dir / "empty"
+    empty.mkdir()
+    prepared = functools.cache(lambda kind: prepare(show, kind, empty))
+    for name in ARGS.kinds:
+        kind = Sample if name == "run" else HostSample
+        base, facts = prepared(kind)
+        show.say(f"     {name}: a manager: {facts['id'][:8]}, cluster {facts['cluster'][:8]}, "
+                 f"token {facts['revision']}, {len(facts['entries'])} entries")
+        if name == "restore":
+            new = functools.partial(RestoreSample, show, empty, base.cluster)
+            phases = [("restore", restoring, record_restore(new))]
+        else:
+            new = functools.partial(kind, show, base.data, base.cluster)
+            phases = list(zip(("start", "running"), (at_start, running), record(new, base.data)))
+        judge(show, name, new, facts, phases)
+
+
+def judge(show, name, new, facts, phases):
+    called = set()
+    for what, _, most in phases:
         files = sorted({file for file, _ in most})
-        show.say(f"     {what}: {len(most)} kinds of calls on {len(files)} files: {' '.join(files)}")
+        called.update(HOST_FILES.findall(" ".join(files)))
+        show.say(f"     {what}: {len(most)} kinds of calls on {len(files)} files, {len(list(points(most)))} points: "
+                 + " ".join(files))
+    if name != "run":
+        show.must(len(called) == 4, f"{name}: there are calls on the four files of a host: {', '.join(sorted(called))}")
     total, all_lost, all_short = 0, [], []
-    for what, function, most in (("start", at_start, begin), ("running", running, later)):
-        done, lost, short, quiet = play(show, what, function, base, facts, most)
+    for what, function, most in phases:
+        done, lost, short, quiet = play(show, what, function, new, facts, most)
         total, all_lost, all_short = total + done, all_lost + lost, all_short + short
         if what == "start":
-            show.must(not quiet, "at the start every error ends it with 78, or is tried again and said"
+            show.must(not quiet, f"{name}: at the start every error ends it with 78, or is tried again and said"
                       + (f": not those of {dict(quiet)}" if quiet else ""))
-    show.must(total >= INJECTIONS_MIN, f"{total} injections; at least {INJECTIONS_MIN}")
-    show.must(not all_lost, f"data given up: {len(all_lost)}" + lab.listed(all_lost))
-    show.must(not all_short, f"each error ends the start with 78, or is named while the node lives: {len(all_short)} do not"
-              + lab.listed(all_short))
+    least = 1 if ARGS.only or ARGS.errors != ERRORS else INJECTIONS_MIN[name]
+    show.must(total >= least, f"{name}: {total} injections; at least {least}")
+    show.must(not all_lost, f"{name}: data given up: {len(all_lost)}" + lab.listed(all_lost))
+    show.must(not all_short, f"{name}: each error ends the start with its reason, or is named while the node lives: "
+              f"{len(all_short)} do not" + lab.listed(all_short))
 
 
+parser = argparse.ArgumentParser(prog="python3 -m tests.robustness.disk_errors", description=__doc__)
+parser.add_argument("--kinds", nargs="+", choices=INJECTIONS_MIN, default=list(INJECTIONS_MIN))
+parser.add_argument("--errors", nargs="+", choices=ERRORS, default=ERRORS)
+parser.add_argument("--only", default="", help="a regular expression for PHASE FILE CALL, such as 'start /ca.pem'")
 if __name__ == "__main__":
+    ARGS = parser.parse_args()
+    if ARGS != parser.parse_args([]):
+        verdict.trial("a full run has every kind of manager, every call and every error")
     verdict.run("disk-errors", main, limits=[
-        f"at least {INJECTIONS_MIN} injections of {', '.join(ERRORS)}; data given up 0",
+        f"injections of {', '.join(ERRORS)}: at least "
+        + ", ".join(f"{count} for {name}" for name, count in INJECTIONS_MIN.items()) + "; data given up 0",
         "at the start: exit code 78, or a retry that the log states; while it runs: the node lives",
+        "a restore succeeds or says why not, and the same line then restores the backup",
     ])
