@@ -66,6 +66,7 @@ async fn asked(
         Err(error) => {
             // If stderr is closed, this line is lost. The diagnosis is still
             // printed.
+            let error = crate::host_node::explain(&error);
             let line = Text::line(format!("dui: {error}; examining this host instead"));
             let _ = std::io::stderr().write_all(line.as_str().as_bytes());
             return Ok(None);

@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::text::escape;
-use crate::words;
+use crate::{host_node, words};
 
 /// The exit code for a negative result, such as a refused request. `dui run` also uses this code if
 /// its node leaves the cluster, but no other node confirms the leave.
@@ -67,7 +67,7 @@ impl From<dui_client::Error> for Failure {
             _ => NO_ANSWER,
         };
         // The error message may come from another program. So escape it, and put it on one line.
-        let text = escape(&words::of_commands(&error.to_string()));
+        let text = escape(&words::of_commands(&host_node::explain(&error)));
         Self { code, text }
     }
 }

@@ -28,6 +28,7 @@ mod free_files;
 mod glob;
 mod guard;
 mod handler;
+mod host_node;
 mod local;
 mod log;
 mod migrate;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use clap::CommandFactory;
 use dui::files::managers_key;
-use dui::{ALWAYS, Error, Program, Server};
+use dui::{ALWAYS, Config, Error, Program, Server};
 use dui_node::FILES_REMEDY;
 use futures_util::future::{LocalBoxFuture, OptionFuture};
 use nix::sys::signal::Signal;
@@ -25,7 +25,7 @@ use crate::screen::Screen;
 use crate::settings::{self, Loaded, LogFormat, Settings, as_variables, load_for};
 use crate::signals::{Children, Signals};
 use crate::version::version;
-use crate::{handler, service, stderr, supervisor};
+use crate::{handler, host_node, service, stderr, supervisor};
 
 /// How long a start may go on after a signal, so that the node can leave.
 const START_GRACE: Duration = Duration::from_secs(2);
@@ -82,16 +82,39 @@ async fn start(args: RunArgs) -> Result<Option<(Server, Option<String>)>, Failur
     if let Some(reason) = command.as_ref().and(handler::refusal()) {
         return Err(refused(&loaded.settings, reason.into()));
     }
+    // The nodes of `dui up` have a parent, and are meant to be a new cluster.
+    if loaded.settings.data_dir.value.is_none() && args.start.parent.is_none() {
+        warn_of_host_node(loaded.config.clone()).await?;
+    }
     let config = loaded.config.clone().program(Program {
         build: version(),
         run_command: Some(service::run_command),
         on_name: name_node,
     });
-    let server = Server::start(config).await;
+    let server = Server::start(config.waiting(tell_awaited)).await;
     let mut server = server.map_err(|error| refused(&loaded.settings, error.to_string()))?;
     let set_level = move |level| log.set_level(level);
     settings::follow(&mut server, args.start.config, loaded, load, set_level);
     Ok(Some((server, command)))
+}
+
+async fn warn_of_host_node(config: Config) -> Result<(), Failure> {
+    let remedy = read(move || Ok((!config.is_enrolled()?).then(host_node::remedy)));
+    if let Some(remedy) = remedy.await?.flatten() {
+        tracing::warn!(
+            target: ALWAYS, event = "not_the_hosts_node", remedy,
+            reason = "this host is in a cluster of \"dui init\", but this node is not: it has none of its data, keys or tokens",
+        );
+    }
+    Ok(())
+}
+
+fn tell_awaited(reason: &str) {
+    tracing::warn!(
+        target: ALWAYS, event = "address_awaited", reason,
+        remedy = "the node starts when the network is there; if it never will be, stop the node, and pass another --bind or --dns-bind",
+    );
+    supervisor::waiting(reason);
 }
 
 /// Returns the exit code. The node logs each of its failures itself.

@@ -16,15 +16,31 @@ use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::process;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use dui_node::Handle;
 use tokio::time::sleep;
 
+static HAS_WAITED: AtomicBool = AtomicBool::new(false);
+
+/// Shows in `systemctl status` what the start waits for.
+///
+/// This does not extend the time-out of the start. The boot waits for that start, and a later unit
+/// may be the one that brings the address. After the time-out, systemd starts the node again.
+pub(crate) fn waiting(why: &str) {
+    HAS_WAITED.store(true, Relaxed);
+    tell(&format!("STATUS=Waiting for an address: {why}"));
+}
+
 /// Tells systemd that the node accepts connections. If systemd's watchdog is enabled, also starts a
 /// task that sends regular keep-alive messages.
 pub(crate) fn ready(node: Handle) {
     tell("READY=1");
+    if HAS_WAITED.load(Relaxed) {
+        tell("STATUS=");
+    }
     if let Some(limit) = watchdog_limit() {
         // Send two messages per watchdog timeout, as systemd recommends.
         tokio::spawn(keep_alive(node, limit / 2));

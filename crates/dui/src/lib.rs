@@ -119,6 +119,7 @@
 //! With `default-features = false`, the node has no client port and no health port, and so no
 //! tokens, TLS, dashboard or metrics. All else stays, also DNS and scheduled backups.
 
+mod address;
 mod catalog;
 mod config;
 mod error;

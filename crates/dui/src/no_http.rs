@@ -34,6 +34,10 @@ impl Host {
     }
 }
 
+pub(crate) async fn check_files(_: &Config) -> Result<(), String> {
+    Ok(())
+}
+
 pub(crate) struct Opened;
 
 pub(crate) struct Http {

@@ -5,13 +5,14 @@
 
 use dui_node::core::{Keyring, ManagersKeys};
 use dui_node::kv::Limits;
-use dui_node::{Handle, Location, Node, Options, Provider, StartError};
+use dui_node::{Handle, HostIp, Node, Provider, StartError};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, OptionFuture};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tracing::field::display;
 
+use crate::address::locate;
 use crate::backup::schedule::Schedule;
 use crate::config::Config;
 use crate::error::Error;
@@ -38,7 +39,7 @@ impl Server {
     pub async fn set_up(mut config: Config) -> Result<(), String> {
         config.check().map_err(|problems| problems.join("\n"))?;
         if let Some(host) = http::Host::find(&mut config).await? {
-            let location = locate(&config.options(Keyring::default())?).await?;
+            let location = locate(&config, Keyring::default(), &ManagersKeys::default()).await?;
             host.settle(&mut config, &location).await?;
         }
         Ok(())
@@ -48,10 +49,22 @@ impl Server {
 /// A future is compiled in the crate that polls it. With the box, that is not every caller's.
 #[inline(never)]
 fn boxed(config: Config) -> BoxFuture<'static, Result<Server, String>> {
-    start(config).boxed()
+    let starting = async move {
+        loop {
+            let mut bind = None;
+            let started = start(config.clone(), &mut bind).await;
+            // An address can go again before all ports are open, as when DHCP gives a new lease.
+            let is_gone = |it: HostIp| !it.ip().is_loopback() && it.is_absent();
+            if started.is_ok() || config.on_wait.is_none() || !bind.is_some_and(is_gone) {
+                return started;
+            }
+        }
+    };
+    starting.boxed()
 }
 
-async fn start(mut config: Config) -> Result<Server, String> {
+/// Sets `bind` as soon as the address is chosen.
+async fn start(mut config: Config, bind: &mut Option<HostIp>) -> Result<Server, String> {
     tokio::runtime::Handle::try_current().map_err(|_| StartError::NoRuntime.to_string())?;
     config.check().map_err(|problems| problems.join("\n"))?;
     if let Some(zone) = config.zone.clone() {
@@ -61,7 +74,8 @@ async fn start(mut config: Config) -> Result<Server, String> {
     let (key_file, keys) = Rotation::<Keyring>::open(config.key_file.clone()).await?;
     let (managers_key_file, managers_keys) =
         Rotation::<ManagersKeys>::open(config.managers_key_file.clone()).await?;
-    let location = locate(&config.options(keys.clone())?).await?;
+    let location = locate(&config, keys.clone(), &managers_keys).await?;
+    *bind = Some(location.bind());
     let http = http::Opened::open(&config, location.bind()).await?;
     let catalog = catalog::Opened::open(&config).await?;
 
@@ -136,24 +150,7 @@ async fn start(mut config: Config) -> Result<Server, String> {
     })
 }
 
-async fn locate(options: &Options) -> Result<Location, String> {
-    if options.insecure && options.keys.primary().is_none() {
-        tracing::warn!(
-            target: "dui", event = "insecure", remedy = "pass --key-file",
-            reason = "--insecure: anybody on the network can join this cluster and read everything",
-        );
-    }
-    let location = options.locate().await.map_err(|error| error.to_string())?;
-    for reason in location.skipped() {
-        tracing::warn!(
-            target: "dui", event = "address_rule_skipped", reason,
-            address = %location.advertise(), instead = location.reason(),
-        );
-    }
-    Ok(location)
-}
-
-/// Applies the settings for which [`Options`] has no field, and cannot get one.
+/// Applies the settings for which [`dui_node::Options`] has no field, and cannot get one.
 fn tune(node: &Handle, config: &Config) {
     node.set_request_limits(Limits::new(config.max_request_bytes, config.max_txn_ops));
     node.set_watch_progress_interval(config.watch_progress_interval);

@@ -158,13 +158,8 @@ impl Node {
         let rules = Rules::of(&options);
         rules.allow(&location)?;
         let manager = options.role == Role::Manager;
-        if let Some(expect) = options.expect.filter(|expect| *expect > 1)
-            && manager
-            && options.data_dir.is_none()
-            && !options.ephemeral
-            && !location.bind().ip().is_loopback()
-        {
-            return Err(StartError::NoDisk { expect });
+        if !location.bind().ip().is_loopback() {
+            options.check_disk()?;
         }
         let home = Home::open(location.clone(), options.peer_port)?;
         let bound = home.bound();
@@ -280,10 +275,11 @@ impl Node {
             options.leave_timeout,
         );
         shell.know(&state.known);
+        let (known, situation) = (shell.known(), shell.discovery.situation());
         let driver = Box::new(Driver {
             // On loopback, the address never changes, so the node needs no `Follower`.
             follower: (!interface.ip().is_loopback())
-                .then(|| Follower::start(rules, location, watch_network(), shell.known())),
+                .then(|| Follower::start(rules, location, watch_network(), known, situation)),
             shell,
             home,
             alarm,
@@ -395,6 +391,18 @@ impl Node {
         }
         if let Some(managers) = managers {
             let _ = managers.await;
+        }
+    }
+}
+
+impl Options {
+    /// Whether a node beyond loopback has the data directory that it needs.
+    #[doc(hidden)]
+    pub fn check_disk(&self) -> Result<(), StartError> {
+        let needs_disk = self.role == Role::Manager && self.data_dir.is_none() && !self.ephemeral;
+        match self.expect {
+            Some(expect @ 2..) if needs_disk => Err(StartError::NoDisk { expect }),
+            _ => Ok(()),
         }
     }
 }

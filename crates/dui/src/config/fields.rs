@@ -64,6 +64,8 @@ pub struct Config {
     #[cfg(feature = "http")]
     pub(crate) http: HttpConfig,
     pub(crate) program: Program,
+    /// See [`Config::waiting`].
+    pub(crate) on_wait: Option<fn(&str)>,
     /// Which of the settings were set that have another default on an enrolled host.
     pub(crate) chosen: BTreeSet<&'static str>,
     /// What is wrong with single values, by the name of their setting.
@@ -112,6 +114,7 @@ impl Default for Config {
                 run_command: None,
                 on_name: |_| {},
             },
+            on_wait: None,
             problems: BTreeMap::new(),
             chosen: BTreeSet::new(),
         }

@@ -1,5 +1,8 @@
 //! Host: completes the options of a node with what its container says.
 
+use std::env;
+use std::path::PathBuf;
+
 use dui_node::core::{Keyring, NodeName};
 use dui_node::{Options, Place, Provider};
 
@@ -7,6 +10,30 @@ use super::fields::Config;
 use crate::files::keys;
 
 impl Config {
+    /// Makes a start wait for an address that has not come yet. `tell` gets the reason.
+    #[doc(hidden)]
+    pub fn waiting(mut self, tell: fn(&str)) -> Self {
+        self.on_wait = Some(tell);
+        self
+    }
+
+    /// The data directory of `dui init` and `dui join`, if they are given none.
+    #[doc(hidden)]
+    pub fn default_host_dir() -> Result<PathBuf, String> {
+        let variable = |name| {
+            env::var_os(name)
+                .map(PathBuf::from)
+                .filter(|it| it.is_absolute())
+        };
+        let of_root = || nix::unistd::geteuid().is_root().then(|| "/var/lib".into());
+        let state = variable("XDG_STATE_HOME")
+            .or_else(of_root)
+            .or_else(|| Some(variable("HOME")?.join(".local/state")));
+        Ok(state
+            .ok_or("this user has no home directory: pass --data-dir")?
+            .join("dui"))
+    }
+
     /// The cluster keys. Reads the key file in this thread.
     #[doc(hidden)]
     pub fn read_keys(&self) -> Result<Keyring, String> {
@@ -27,7 +54,7 @@ impl Config {
             options.discovery.push(Provider::Static(self.join.clone()));
         }
         options.name = options.name.or_else(name_of_container);
-        let pod_ip = std::env::var_os("POD_IP").unwrap_or_default();
+        let pod_ip = env::var_os("POD_IP").unwrap_or_default();
         with_pod_ip(options, &pod_ip.to_string_lossy())
     }
 }

@@ -62,6 +62,11 @@ struct Ports {
     further: Vec<Listeners>,
 }
 
+/// Finds a mistake in the files of TLS, before the node has an address for its ports.
+pub(crate) async fn check_files(config: &Config) -> Result<(), String> {
+    TlsFiles::open(&config.http).await.map(drop)
+}
+
 impl Opened {
     pub(crate) async fn open(config: &Config, bind: HostIp) -> Result<Self, String> {
         let config = &config.http;

@@ -21,8 +21,7 @@ use tokio::sync::watch;
 use crate::host::host_ip::HostIp;
 use crate::options::{self, PeerPlace};
 use link::{Kind, Link};
-use provider::Situation;
-pub(crate) use provider::{Find, Provider};
+pub(crate) use provider::{Find, Provider, Situation};
 pub(crate) use reach::Reach;
 pub(crate) use state::Board;
 pub use state::ProviderState;
@@ -97,6 +96,11 @@ impl Discovery {
     /// The states of all providers.
     pub(crate) fn board(&self) -> Board {
         self.board.clone()
+    }
+
+    /// Reports when the node has moved, and whether it is alone.
+    pub(crate) fn situation(&self) -> watch::Receiver<Situation> {
+        self.node.subscribe()
     }
 
     /// Sets whether the node is alone, which means that it knows no other nodes.

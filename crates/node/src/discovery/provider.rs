@@ -47,9 +47,9 @@ pub(crate) trait Provider: Send + std::fmt::Debug {
 
 /// The facts about the local node that a provider needs for looking up addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Situation {
+pub(crate) struct Situation {
     /// `true` if the node knows no other nodes. In that case, DNS names are looked up more often.
-    pub(super) alone: bool,
+    pub(crate) alone: bool,
     /// The address of the node.
     pub(super) here: HostIp,
 }

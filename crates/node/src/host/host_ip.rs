@@ -8,7 +8,8 @@
 //! from each address that a socket returns.
 
 use std::fmt;
-use std::net::{IpAddr, SocketAddr, SocketAddrV6};
+use std::io::ErrorKind;
+use std::net::{IpAddr, SocketAddr, SocketAddrV6, UdpSocket};
 
 /// An IP address of this machine, with its interface.
 #[derive(Clone, Copy, Debug)]
@@ -26,6 +27,12 @@ impl HostIp {
     /// The address without its interface. This form is advertised to other nodes.
     pub fn ip(self) -> IpAddr {
         self.ip
+    }
+
+    /// Whether no socket can be bound to the address now: the machine lacks it, or it is tentative.
+    #[doc(hidden)]
+    pub fn is_absent(self) -> bool {
+        UdpSocket::bind(self.at(0)).is_err_and(|it| it.kind() == ErrorKind::AddrNotAvailable)
     }
 
     pub(crate) fn interface(self) -> u32 {

@@ -13,6 +13,10 @@ pub struct Location {
     pub(super) advertise: IpAddr,
     pub(super) rule: Rule,
     pub(super) skipped: Vec<String>,
+    /// The address of the node's earlier run, if it is not this one.
+    pub(super) last: Option<IpAddr>,
+    /// The DNS answers behind this choice. Without them, the next look would choose otherwise.
+    pub(super) answers: Answers,
 }
 
 /// The rule that has selected the advertised address.
@@ -24,6 +28,7 @@ pub(crate) enum Rule {
     OwnName,
     Source(SocketAddr),
     Only,
+    Last,
 }
 
 impl Location {
@@ -73,6 +78,7 @@ impl fmt::Display for Rule {
             Self::OwnName => f.write_str("own address behind the discovery name"),
             Self::Source(peer) => write!(f, "source address toward {peer}"),
             Self::Only => f.write_str("the only plausible address"),
+            Self::Last => f.write_str("the address of the earlier run"),
         }
     }
 }

@@ -5,7 +5,8 @@
 //! answers. At the same time, the task repeats the DNS lookups, and corrects the address if
 //! necessary. One change of the network causes several notifications: for example, for a removed
 //! address, a new address and a new route. So notifications that arrive within a few milliseconds
-//! are handled as one change.
+//! are handled as one change. Routes and DNS servers come without a notification, so a node that is
+//! alone looks again soon, and then less and less often.
 
 use std::collections::BTreeSet;
 use std::future::pending;
@@ -16,7 +17,8 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{Answers, Candidate, Location, Rules, View, ask, candidates, source_toward};
+use super::{Answers, Candidate, Company, Location, Rules, View, ask, candidates, source_toward};
+use crate::discovery::Situation;
 use crate::error::StartError;
 use crate::host::interfaces::Watch;
 
@@ -26,6 +28,9 @@ const GATHER: Duration = Duration::from_millis(20);
 
 /// How often the task checks the node's address if the kernel sends no notification.
 const INTERVAL: Duration = Duration::from_secs(30);
+
+/// The first interval of a node that is alone, and selects its address itself. It doubles each time.
+const ALONE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The capacity of the channel to the node's main loop. The channel carries reports about network
 /// changes.
@@ -56,19 +61,21 @@ impl Follower {
         location: Location,
         watch: Option<Watch>,
         known: watch::Receiver<Vec<SocketAddr>>,
+        situation: watch::Receiver<Situation>,
     ) -> Self {
         let (sender, news) = mpsc::channel(NEWS_MAX);
         let follow = Follow {
             rules,
+            answers: location.answers.clone(),
             location,
             known,
-            answers: Answers::new(),
+            company: Company::NoneYet,
             lost: false,
             news: sender,
         };
         Self {
             news,
-            task: tokio::spawn(follow.run(watch)).abort_handle(),
+            task: tokio::spawn(follow.run(watch, situation)).abort_handle(),
         }
     }
 
@@ -95,6 +102,7 @@ struct Follow {
     location: Location,
     known: watch::Receiver<Vec<SocketAddr>>,
     answers: Answers,
+    company: Company,
     /// Whether there is no usable address.
     lost: bool,
     news: mpsc::Sender<News>,
@@ -104,19 +112,36 @@ struct Follow {
 enum Wake {
     Kernel,
     Time,
+    Situation,
     Answers(Answers),
 }
 
 impl Follow {
-    async fn run(mut self, watch: Option<Watch>) {
+    async fn run(mut self, watch: Option<Watch>, mut situation: watch::Receiver<Situation>) {
         let mut asking: Option<JoinHandle<Answers>> = None;
-        let mut look_at = Instant::now() + INTERVAL;
+        let mut pause = ALONE_INTERVAL;
+        let mut look_at = self.next_look(pause);
         loop {
             let wake = tokio::select! {
                 () = changed(&watch) => Wake::Kernel,
                 answers = answered(&mut asking) => Wake::Answers(answers),
                 () = sleep_until(look_at) => Wake::Time,
+                Ok(()) = situation.changed() => Wake::Situation,
             };
+            self.company = match (situation.borrow().alone, self.company) {
+                (false, _) => Company::Present,
+                (true, Company::NoneYet) => Company::NoneYet,
+                (true, Company::Present | Company::Lost) => Company::Lost,
+            };
+            pause = match wake {
+                Wake::Time => (pause * 2).min(INTERVAL),
+                Wake::Kernel | Wake::Situation => ALONE_INTERVAL,
+                Wake::Answers(_) => pause,
+            };
+            if matches!(wake, Wake::Situation) {
+                look_at = look_at.min(self.next_look(pause));
+                continue;
+            }
             let kernel = matches!(wake, Wake::Kernel);
             if let Wake::Answers(answers) = wake {
                 asking = None;
@@ -124,7 +149,7 @@ impl Follow {
                 // previous answer for this name is kept.
                 self.answers.extend(answers);
             } else {
-                look_at = Instant::now() + INTERVAL;
+                look_at = self.next_look(pause);
                 let names = self.names();
                 if !names.is_empty() && asking.is_none() {
                     let ipv4 = Some(self.location.bind.ip().is_ipv4());
@@ -144,6 +169,11 @@ impl Follow {
         }
     }
 
+    fn next_look(&self, if_alone: Duration) -> Instant {
+        let is_searching = self.company != Company::Present && self.rules.open();
+        Instant::now() + if is_searching { if_alone } else { INTERVAL }
+    }
+
     fn names(&self) -> BTreeSet<String> {
         let here = candidates().unwrap_or_default();
         self.rules.names(&self.view(&here, &[]))
@@ -156,6 +186,8 @@ impl Follow {
             known,
             source: &source_toward,
             current: Some(&self.location),
+            last: self.location.last,
+            company: self.company,
         }
     }
 
@@ -166,9 +198,7 @@ impl Follow {
         let here = candidates().ok()?;
         let known = self.known.borrow().clone();
         let view = self.view(&here, &known);
-        let found = self.rules.choose(&view);
-        let found = found.and_then(|found| self.rules.check(&found, &here).map(|()| found));
-        let found = match found {
+        let found = match self.rules.locate(&view) {
             Ok(found) if found.bind.ip().is_unspecified() || view.has(found.bind.ip()) => Ok(found),
             Ok(found) => Err(format!("no interface has {}", found.bind)),
             Err(StartError::AddressUnsettled { why, .. }) => Err(why),

@@ -9,14 +9,19 @@
 //! 4. The source address that the kernel uses to reach a known peer.
 //! 5. The machine's most suitable address, if there is exactly one. Addresses of container bridges
 //!    rank last, so this rule also works on a host with Docker.
+//! 6. Of several equally suitable addresses, the one at which the node ran before.
 //!
-//! If no rule selects an address, the start fails with an error that lists the available addresses.
-//! After each change of the network, the rules apply again: see [`follow`]. The node normally keeps
-//! its current address. The node changes its address in three cases: the address disappears, a more
-//! suitable address appears, or one of the first three rules selects another address. A new route
-//! alone does not change the node's address.
+//! If no rule selects an address, an error lists the available addresses. [`awaited`] tells whether
+//! the cause can pass. After each change of the network, the rules apply again: see [`follow`]. The
+//! node keeps its address, unless:
+//!
+//! - the address disappears, or a more suitable address appears;
+//! - one of the first three rules selects another address;
+//! - the node is alone, and rule 4 selects another address;
+//! - the address of the earlier run comes late, and a start would now select it.
 
 mod addresses;
+mod awaited;
 pub(crate) mod follow;
 mod here;
 mod view;
@@ -38,7 +43,7 @@ use crate::storage;
 pub use addresses::Location;
 use addresses::{Answers, Rule};
 use here::{Candidate, candidates, source_toward};
-use view::{View, list, show};
+use view::{Company, View, list, show};
 
 /// The longest time that a starting node waits for DNS lookups.
 const START_PATIENCE: Duration = Duration::from_secs(2);
@@ -57,14 +62,22 @@ impl Options {
     /// [`StartError::AdvertiseUnusable`], [`StartError::BindUnusable`],
     /// [`StartError::Storage`].
     pub async fn locate(&self) -> Result<Location, StartError> {
+        self.survey(|rules, view| rules.locate(view)).await
+    }
+
+    /// Gathers what the rules need at a start, and passes it to `decide`.
+    async fn survey<T>(
+        &self,
+        decide: impl FnOnce(&Rules, &View<'_>) -> Result<T, StartError>,
+    ) -> Result<T, StartError> {
         let rules = Rules::of(self);
         let here = match rules.stay_at_home() {
             true => Vec::new(),
             false => candidates().map_err(|error| rules.unsettled(error.to_string()))?,
         };
-        let known = match &self.data_dir {
-            Some(dir) => storage::off_thread(dir, storage::peers_of).await?,
-            None => Vec::new(),
+        let (last, known) = match &self.data_dir {
+            Some(dir) => storage::off_thread(dir, storage::addresses_of).await?,
+            None => (None, Vec::new()),
         };
         let mut view = View {
             here: &here,
@@ -72,12 +85,12 @@ impl Options {
             known: &known,
             source: &source_toward,
             current: None,
+            last: last.map(|it| it.ip()).filter(|it| !it.is_loopback()),
+            company: Company::NoneYet,
         };
-        let answers = ask(rules.names(&view), view.family(&rules.bind)).await;
+        let answers = ask(rules.names(&view), rules.family(&view)).await;
         view.answers = &answers;
-        let location = rules.choose(&view)?;
-        rules.check(&location, &here)?;
-        Ok(location)
+        decide(&rules, &view)
     }
 }
 
@@ -154,7 +167,7 @@ impl Rules {
         !fixed(&self.bind) || self.advertise.as_ref().is_some_and(|place| !fixed(place))
     }
 
-    /// Whether the node selects its address automatically (rules 2 to 5 of the module
+    /// Whether the node selects its address automatically (rules 2 to 6 of the module
     /// documentation).
     fn open(&self) -> bool {
         let left_open = match &self.bind {
@@ -165,6 +178,21 @@ impl Rules {
         left_open || self.advertise == Some(Place::Auto)
     }
 
+    /// As [`View::family`]. But a node returns to its cluster with the IP version that it had, unless
+    /// a setting hints at the other. At a boot, IPv6 often works before DHCP has answered.
+    fn family(&self, view: &View<'_>) -> Option<bool> {
+        view.family(&self.bind).or_else(|| {
+            let ipv4 = view.last?.is_ipv4();
+            let has_other = self.peers.iter().any(|(host, _)| match host {
+                Host::Address(ip) => ip.is_ipv4() != ipv4,
+                Host::LinkLocal { .. } => ipv4,
+                Host::Name(_) => false,
+            });
+            let is_told = has_other || self.advertise.is_some() || self.pod_ip.is_some();
+            (view.knows_peers() && !is_told).then_some(ipv4)
+        })
+    }
+
     /// The names that have to be looked up.
     fn names(&self, view: &View<'_>) -> BTreeSet<String> {
         let mut names = BTreeSet::new();
@@ -173,7 +201,7 @@ impl Rules {
         {
             names.insert(name.clone());
         }
-        let family = view.family(&self.bind);
+        let family = self.family(view);
         let settled = self.pod_ip.is_some_and(|ip| view.has(ip));
         // A DNS lookup is needed only if the machine has several addresses to choose from.
         let choice = view.plausible(family).first().is_some_and(|best| {
@@ -198,10 +226,17 @@ impl Rules {
         at_home && self.advertise.is_none() && self.pod_ip.is_none()
     }
 
+    /// The addresses that the node must use, if it may use them.
+    fn locate(&self, view: &View<'_>) -> Result<Location, StartError> {
+        let location = self.choose(view)?;
+        self.check(&location, view.here)?;
+        Ok(location)
+    }
+
     /// Decides which addresses the node must use.
     fn choose(&self, view: &View<'_>) -> Result<Location, StartError> {
         let mut skipped = Vec::new();
-        let family = view.family(&self.bind);
+        let family = self.family(view);
         let told = self.told(view, family, &mut skipped);
         let (bind, rule) = match &self.bind {
             Place::Auto => match told.filter(|ip| view.has(ip.ip())) {
@@ -239,6 +274,8 @@ impl Rules {
             advertise,
             rule,
             skipped,
+            last: view.last.filter(|it| *it != advertise),
+            answers: view.answers.clone(),
         })
     }
 
@@ -282,11 +319,7 @@ impl Rules {
                 ))),
             },
             Place::Named(interface) => view.on(interface, family).ok_or_else(|| {
-                let family = match family {
-                    Some(true) => "IPv4 ",
-                    Some(false) => "IPv6 ",
-                    None => "",
-                };
+                let family = version(family);
                 nowhere(format!(
                     "no interface '{interface}' with an {family}address is up"
                 ))
@@ -366,7 +399,7 @@ impl Rules {
         answers.iter().copied().find(IpAddr::is_loopback)
     }
 
-    /// Selects an address with rules 2 to 5 of the module documentation.
+    /// Selects an address with rules 2 to 6 of the module documentation.
     fn settle(
         &self,
         view: &View<'_>,
@@ -396,36 +429,58 @@ impl Rules {
         });
         let behind = view.behind(&self.own_names, family).into_iter();
         let ours: Vec<&Candidate> = behind.filter_map(|ip| at(ip.into())).collect();
+        let routed = || {
+            let mut peers = self.peers(view, family).into_iter();
+            peers.find_map(|peer| Some((at((view.source)(peer)?)?.ip(), Rule::Source(peer))))
+        };
+        let last = plausible.iter().find(|it| Some(it.address) == view.last);
+        let last = last.map(|it| (it.ip(), Rule::Last));
         match (ours.as_slice(), current) {
             ([only], _) => return Ok((only.ip(), Rule::OwnName)),
-            (_, Some(current)) => return Ok(current),
+            (_, Some(current @ (_, Rule::OwnName))) => return Ok(current),
+            // The interface of the cluster may have come after the one that the node has taken.
+            (_, Some(current)) => {
+                let is_alone = view.company != Company::Present;
+                let late = routed().or(last);
+                let late = late.filter(|(ip, _)| is_alone || Some(ip.ip()) == view.last);
+                return Ok(late.unwrap_or(current));
+            }
             ([], None) => {}
             (several, None) => skipped.push(format!(
                 "the discovery name resolves to {} addresses of this machine",
                 several.len()
             )),
         }
-        for peer in self.peers(view, family) {
-            if let Some(it) = (view.source)(peer).and_then(at) {
-                return Ok((it.ip(), Rule::Source(peer)));
-            }
+        if let Some(routed) = routed() {
+            return Ok(routed);
         }
         match plausible.as_slice() {
             [only] => Ok((only.ip(), Rule::Only)),
             [] => Err(self.unsettled(format!(
-                "this machine has no address beyond loopback that others could reach; {}",
+                "this machine has no {}address beyond loopback that others could reach; {}",
+                version(family),
                 list(view.here)
             ))),
-            several => Err(self.unsettled(format!(
-                "this machine has {} addresses that others may reach; {}",
-                several.len(),
-                list(view.here)
-            ))),
+            several => last.ok_or_else(|| {
+                let routes = match self.has_peers(view) {
+                    true => ", and no route to a peer or no answer for its name",
+                    false => "",
+                };
+                self.unsettled(format!(
+                    "this machine has {} addresses that others may reach{routes}; {}",
+                    several.len(),
+                    list(view.here)
+                ))
+            }),
         }
     }
 
+    fn has_peers(&self, view: &View<'_>) -> bool {
+        !self.peers.is_empty() || view.knows_peers()
+    }
+
     /// Possible addresses of peers. The configured peers come first, and then the peers that the
-    /// node already knows.
+    /// node already knows. If the node has lost its peers, what it knows is newer than its settings.
     fn peers(&self, view: &View<'_>, family: Option<bool>) -> Vec<SocketAddr> {
         let mut peers = Vec::new();
         for (host, port) in &self.peers {
@@ -442,6 +497,9 @@ impl Rules {
             }
         }
         peers.extend(view.known);
+        if view.company == Company::Lost {
+            peers.rotate_right(view.known.len());
+        }
         peers.retain(|peer| family.is_none_or(|ipv4| peer.is_ipv4() == ipv4));
         peers.truncate(PEERS_MAX);
         peers
@@ -463,6 +521,15 @@ impl Rules {
     fn unsettled(&self, why: String) -> StartError {
         let bind = self.bind.clone();
         StartError::AddressUnsettled { bind, why }
+    }
+}
+
+/// The word before "address".
+fn version(family: Option<bool>) -> &'static str {
+    match family {
+        Some(true) => "IPv4 ",
+        Some(false) => "IPv6 ",
+        None => "",
     }
 }
 

@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod boots;
 mod flags;
 
 use dui_core::{Key, Keyring};
@@ -23,6 +24,8 @@ struct Scene {
     known: Vec<SocketAddr>,
     routes: Vec<(SocketAddr, HostIp)>,
     current: Option<Location>,
+    last: Option<IpAddr>,
+    company: Company,
 }
 
 impl Scene {
@@ -39,6 +42,8 @@ impl Scene {
             known: Vec::new(),
             routes: Vec::new(),
             current: None,
+            last: None,
+            company: Company::Present,
         }
         .has(&[("lo", "127.0.0.1")])
     }
@@ -116,6 +121,10 @@ impl Scene {
     }
 
     fn at(&self) -> Result<Location, StartError> {
+        self.ask(Rules::locate)
+    }
+
+    fn ask<T>(&self, question: impl FnOnce(&Rules, &View<'_>) -> T) -> T {
         let source = |peer| {
             let mut routes = self.routes.iter();
             routes
@@ -128,11 +137,10 @@ impl Scene {
             known: &self.known,
             source: &source,
             current: self.current.as_ref(),
+            last: self.current.as_ref().map_or(self.last, |it| it.last),
+            company: self.company,
         };
-        let rules = Rules::of(&self.options);
-        let location = rules.choose(&view)?;
-        rules.check(&location, &self.here)?;
-        Ok(location)
+        question(&Rules::of(&self.options), &view)
     }
 
     /// Checks the bound address, the advertised address, and the rule that has selected the
@@ -281,14 +289,7 @@ fn who_may_not_be_on_the_network_does_not_get_there_by_a_rule() {
 #[test]
 fn names_are_asked_for_only_where_they_matter() {
     let asked = |scene: &Scene| {
-        let view = View {
-            here: &scene.here,
-            answers: &scene.answers,
-            known: &[],
-            source: &|_| None,
-            current: None,
-        };
-        let names = Rules::of(&scene.options).names(&view);
+        let names = scene.ask(Rules::names);
         names.into_iter().collect::<Vec<_>>().join(" ")
     };
     let named = |bind: &str| {

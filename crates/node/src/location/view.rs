@@ -20,9 +20,26 @@ pub(super) struct View<'a> {
     pub(super) source: &'a (dyn Fn(SocketAddr) -> Option<HostIp> + Sync),
     /// The current location of the node; `None` while it starts.
     pub(super) current: Option<&'a Location>,
+    /// The address of the node's earlier run, until this run has had it.
+    pub(super) last: Option<IpAddr>,
+    pub(super) company: Company,
+}
+
+/// Whether the node sees other members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Company {
+    /// It has seen none since its start.
+    NoneYet,
+    Present,
+    Lost,
 }
 
 impl View<'_> {
+    /// Whether the node has met a node of another machine, in any run.
+    pub(super) fn knows_peers(&self) -> bool {
+        self.known.iter().any(|peer| !peer.ip().is_loopback())
+    }
+
     /// Returns `Some(true)` if the node must use IPv4, `Some(false)` if it must use IPv6, and
     /// `None` if both are possible. A running node never switches between IPv4 and IPv6, because
     /// some of its peers might not support the other version.
@@ -74,15 +91,16 @@ impl View<'_> {
             .map(Candidate::ip)
     }
 
-    /// This machine's best addresses in `network`. If the node already uses one of them, returns
-    /// only that address.
+    /// This machine's best addresses in `network`. If the node already uses one of them, or did in
+    /// its earlier run, returns only that address.
     pub(super) fn within(&self, network: Network) -> Vec<&Candidate> {
         let inside = self.here.iter().filter(|it| network.contains(it.address));
         let mut inside: Vec<&Candidate> = inside.collect();
         let best = inside.iter().map(|candidate| candidate.rank).min();
         inside.retain(|candidate| Some(candidate.rank) == best);
         let current = |it: &&&Candidate| self.current.is_some_and(|now| now.bind() == it.ip());
-        match inside.iter().find(current) {
+        let last = || inside.iter().find(|it| Some(it.address) == self.last);
+        match inside.iter().find(current).or_else(last) {
             Some(current) => vec![current],
             None => inside,
         }

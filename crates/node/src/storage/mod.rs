@@ -391,14 +391,16 @@ fn read(root: &Directory) -> Result<Option<State>, StorageError> {
         })
 }
 
-/// Reads the last known peer addresses from a data directory, most recent first.
+/// Reads where the node of a data directory has last run, and its peers, most recent first.
 ///
 /// # Errors
 /// Any [`StorageError`].
-pub(crate) fn peers_of(dir: &Path) -> Result<Vec<SocketAddr>, StorageError> {
+pub(crate) fn addresses_of(
+    dir: &Path,
+) -> Result<(Option<SocketAddr>, Vec<SocketAddr>), StorageError> {
     let kept = read(&Directory::new(dir))?;
-    let known = kept.map(|state| state.known).unwrap_or_default();
-    Ok(known.into_iter().map(|peer| peer.address).collect())
+    let (own, known) = kept.map(|it| (it.address, it.known)).unwrap_or_default();
+    Ok((own, known.into_iter().map(|peer| peer.address).collect()))
 }
 
 /// Runs `work`, which uses the data directory, on another thread. So a hanging disk cannot block
@@ -506,13 +508,13 @@ mod tests {
     #[test]
     fn known_peers_are_read_while_a_node_holds_the_directory_and_not_of_a_damaged_one() {
         let base = tempfile::tempdir().unwrap();
-        assert_eq!(peers_of(&base.path().join("missing")).unwrap(), []);
+        assert_eq!(addresses_of(&base.path().join("missing")).unwrap().1, []);
         let (store, _) = Store::open(base.path()).unwrap();
         store.save(&state()).unwrap();
-        let known = peers_of(base.path()).unwrap();
+        let (_, known) = addresses_of(base.path()).unwrap();
         assert_eq!(known, ["127.0.0.1:7782".parse().unwrap()]);
         fs::write(base.path().join(STATE_FILE), "junk").unwrap();
-        peers_of(base.path()).unwrap_err();
+        addresses_of(base.path()).unwrap_err();
     }
 
     #[test]
@@ -622,7 +624,7 @@ mod tests {
         let file = base.path().join(STATE_FILE);
         symlink(&file, &file).unwrap();
         Store::open(base.path()).unwrap_err();
-        peers_of(base.path()).unwrap_err();
+        addresses_of(base.path()).unwrap_err();
     }
 
     #[test]

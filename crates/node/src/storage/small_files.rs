@@ -4,7 +4,9 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, Weak};
 
-use super::{StorageError, Store};
+use dui_disk::Disk;
+
+use super::{STATE_FILE, StorageError, Store};
 
 /// Access to small files of a running node's data directory. The node recreates them if they are
 /// removed, and writes none after another node has taken the directory. All methods block.
@@ -42,7 +44,7 @@ impl SmallFiles {
 
 /// A data directory that is locked, but in which no node runs yet.
 #[doc(hidden)]
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Reserved {
     store: Arc<Store>,
     /// Whether a node has met other nodes here, or has begun a log.
@@ -62,6 +64,17 @@ impl Reserved {
             store: store.into(),
             has_cluster,
         })
+    }
+
+    /// Makes the next node here take a new id, unless the directory has a cluster. The directory may
+    /// be from the image of many machines. Shared entries and services stay. This waits for the disk.
+    pub fn renew_id(&self) -> Result<(), StorageError> {
+        if self.has_cluster {
+            return Ok(());
+        }
+        let removed = self.store.remove(STATE_FILE);
+        let durable = removed.and_then(|()| self.store.root().sync_names());
+        durable.map_err(|it| StorageError::of(self.store.dir(), it))
     }
 
     pub fn files(&self) -> SmallFiles {
