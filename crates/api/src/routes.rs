@@ -39,7 +39,7 @@ use crate::services::list;
 use crate::services::own::{self, REGISTRATION_BYTES_MAX};
 use crate::shared::VALUE_BYTES_MAX;
 use crate::shared::batch::BATCH_BYTES_MAX;
-use crate::trust::{door, routes as access};
+use crate::trust::{issuer, routes as access};
 use crate::{consistent, consul, etcd, queries, shared, ui, watch};
 
 /// One operation of the OpenAPI document, and the role that it requires.
@@ -275,7 +275,7 @@ pub fn client_router(app: App) -> Router {
 pub(crate) fn unguarded(app: App) -> Router {
     client_routes()
         .merge(ui::routes())
-        .route(JOIN, post(door::join))
+        .route(JOIN, post(issuer::join))
         // A request without an event name gets the same refusal as a request with an
         // invalid name.
         .route("/v1/events/", post(events::unnamed).fallback(unknown_path))

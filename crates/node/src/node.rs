@@ -464,7 +464,7 @@ impl Launch {
             if options.role == Role::Manager {
                 tokio::spawn(seek_heirs(node(), self.member.id));
                 tokio::spawn(crate::managers::zones::survey(node(), self.member.id));
-                tokio::spawn(service::roster::herald(node(), self.member.id));
+                tokio::spawn(service::roster::roll_out(node(), self.member.id));
             }
             tokio::spawn(managers_keys::tell(node()));
             if options.keys.primary().is_some() {

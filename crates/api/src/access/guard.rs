@@ -302,7 +302,7 @@ fn admit(
 /// Whether the client has a token of the cluster, which this node cannot judge yet.
 fn lacks_tokens(app: &App, shown: Shown<'_>) -> bool {
     shown.token.is_some_and(|it| it.starts_with(TOKEN_START))
-        && app.trust().bulletin.borrow().is_none()
+        && app.trust().token_list.borrow().is_none()
 }
 
 /// Returns the key under which per-client limits count this request. For an authenticated client,

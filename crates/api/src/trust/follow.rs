@@ -8,7 +8,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use dui_kv::roster::Bulletin;
+use dui_kv::roster::TokenList;
 use dui_node::Query;
 use dui_node::service::Error;
 use dui_node::service::roster::{QUERY, Wish};
@@ -37,7 +37,7 @@ const QUERIES_MAX: usize = 16;
 impl App {
     /// Puts the stored tokens to use, or those of `first` on a host that has just joined.
     #[doc(hidden)]
-    pub async fn recall_tokens(&self, first: Option<Bulletin>) {
+    pub async fn recall_tokens(&self, first: Option<TokenList>) {
         let files = self.handle().small_files().filter(|_| first.is_none());
         let stored = match files {
             Some(files) => spawn_blocking(move || files.read(FILE, FILE_BYTES_MAX))
@@ -47,8 +47,8 @@ impl App {
         };
         match stored.and_then(|bytes| bytes.map(|it| decode(&it)).transpose()) {
             Ok(stored) => {
-                if let Some(bulletin) = first.or(stored) {
-                    self.take(bulletin);
+                if let Some(token_list) = first.or(stored) {
+                    self.take(token_list);
                     self.trust().outdated.notify_one();
                 }
             }
@@ -61,19 +61,21 @@ impl App {
     }
 
     #[doc(hidden)]
-    pub fn bulletins(&self) -> watch::Receiver<Option<Arc<Bulletin>>> {
-        self.trust().bulletin.subscribe()
+    pub fn token_lists(&self) -> watch::Receiver<Option<Arc<TokenList>>> {
+        self.trust().token_list.subscribe()
     }
 
-    fn take(&self, bulletin: Bulletin) {
-        if self.trust().bulletin.borrow().as_deref() != Some(&bulletin) {
-            self.accept_tokens(&bulletin);
-            self.trust().bulletin.send_replace(Some(bulletin.into()));
+    fn take(&self, token_list: TokenList) {
+        if self.trust().token_list.borrow().as_deref() != Some(&token_list) {
+            self.accept_tokens(&token_list);
+            self.trust()
+                .token_list
+                .send_replace(Some(token_list.into()));
         }
     }
 
-    fn accept_tokens(&self, bulletin: &Bulletin) {
-        let valid = bulletin.tokens.iter().filter(|it| it.is_valid(now_ms()));
+    fn accept_tokens(&self, token_list: &TokenList) {
+        let valid = token_list.tokens.iter().filter(|it| it.is_valid(now_ms()));
         let tokens = valid
             .filter_map(|it| it.line.parse().ok().map(Arc::new))
             .collect();
@@ -94,7 +96,7 @@ impl App {
 /// Runs until the node stops.
 pub(crate) async fn follow(app: &App) {
     let queries = app.handle().answer_queries(Some(QUERY.into()));
-    if app.trust().bulletin.borrow().is_none() {
+    if app.trust().token_list.borrow().is_none() {
         app.recall_tokens(None).await;
     }
     let stored = watch::Sender::default();
@@ -109,20 +111,20 @@ async fn fetch(app: &App) {
     let trust = app.trust();
     loop {
         let is_quiet = trust
-            .bulletin
+            .token_list
             .borrow()
             .as_ref()
-            .is_none_or(|it| **it == Bulletin::default());
+            .is_none_or(|it| **it == TokenList::default());
         _ = timeout(
             if is_quiet { Duration::MAX } else { FETCH_EVERY },
             trust.outdated.notified(),
         )
         .await;
         loop {
-            match app.etcd().service().roster(None, Wish::Bulletin).await {
-                Ok(answer) => break app.take(answer.bulletin),
+            match app.etcd().service().roster(None, Wish::TokenList).await {
+                Ok(answer) => break app.take(answer.token_list),
                 // Under a leader of an older release, the cluster has no tokens.
-                Err(Error::Unsupported(_)) => break app.take(Bulletin::default()),
+                Err(Error::Unsupported(_)) => break app.take(TokenList::default()),
                 Err(_) => _ = tokio::join!(sleep(PAUSE), timeout(RETRY, trust.outdated.notified())),
             }
         }
@@ -131,14 +133,14 @@ async fn fetch(app: &App) {
 }
 
 async fn expire(app: &App) {
-    let mut bulletins = app.bulletins();
+    let mut token_lists = app.token_lists();
     loop {
-        let (bulletin, now_ms) = (
-            bulletins.borrow_and_update().clone().unwrap_or_default(),
+        let (token_list, now_ms) = (
+            token_lists.borrow_and_update().clone().unwrap_or_default(),
             now_ms(),
         );
-        app.accept_tokens(&bulletin);
-        let ends = bulletin.tokens.iter().filter_map(|it| it.expires_ms);
+        app.accept_tokens(&token_list);
+        let ends = token_list.tokens.iter().filter_map(|it| it.expires_ms);
         let left = ends
             .map(|end| {
                 end.checked_sub(now_ms)
@@ -147,19 +149,19 @@ async fn expire(app: &App) {
             .min();
         _ = timeout(
             left.map_or(Duration::MAX, |it| it.min(EXPIRE_WITHIN)),
-            bulletins.changed(),
+            token_lists.changed(),
         )
         .await;
     }
 }
 
-/// `stored` gets the edition and the step of each bulletin that is safe from a crash.
+/// `stored` gets the edition and the step of each token list that is safe from a crash.
 async fn store(app: &App, stored: &watch::Sender<([u8; 32], u64)>) {
-    let mut bulletins = app.bulletins();
+    let mut token_lists = app.token_lists();
     loop {
-        let (bulletin, mut pause) = (bulletins.borrow_and_update().clone(), Duration::MAX);
-        if let Some(bulletin) = bulletin {
-            let (files, bytes) = (app.handle().small_files(), bulletin.encode_to_vec());
+        let (token_list, mut pause) = (token_lists.borrow_and_update().clone(), Duration::MAX);
+        if let Some(token_list) = token_list {
+            let (files, bytes) = (app.handle().small_files(), token_list.encode_to_vec());
             let write = move || {
                 files.map_or(Ok(()), |it| {
                     it.replace(FILE, [&digest(&bytes)[..], &bytes].concat())
@@ -169,12 +171,12 @@ async fn store(app: &App, stored: &watch::Sender<([u8; 32], u64)>) {
                 return pending().await;
             };
             match written {
-                Ok(()) => _ = stored.send_replace((bulletin.edition(), bulletin.step)),
+                Ok(()) => _ = stored.send_replace((token_list.edition(), token_list.step)),
                 Err(_) => pause = RETRY,
             }
             app.note_file(written);
         }
-        _ = timeout(pause, bulletins.changed()).await;
+        _ = timeout(pause, token_lists.changed()).await;
     }
 }
 
@@ -199,12 +201,12 @@ async fn confirm(app: &App, query: Query, mut stored: watch::Receiver<([u8; 32],
     query.answer(edition.unwrap_or_default().into());
 }
 
-fn decode(bytes: &[u8]) -> io::Result<Bulletin> {
+fn decode(bytes: &[u8]) -> io::Result<TokenList> {
     let whole = bytes
         .split_first_chunk()
         .filter(|(check, body)| **check == digest(body));
     whole
-        .and_then(|it| Bulletin::decode(it.1).ok())
+        .and_then(|it| TokenList::decode(it.1).ok())
         .ok_or_else(|| io::Error::other("it is damaged"))
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use dui_kv::roster::{Bulletin, Host, Standing};
+use dui_kv::roster::{Host, Standing, TokenList};
 use prost::Message;
 
 use super::secrets::Secrets;
@@ -10,7 +10,7 @@ use super::secrets::Secrets;
 /// A host asks for its keys and a certificate.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[prost(skip_debug)]
-pub struct Knock {
+pub struct JoinRequest {
     /// The host's own. It is stored before the first request, so a lost answer costs nothing.
     #[prost(bytes = "vec", tag = "1")]
     pub secret: Vec<u8>,
@@ -38,7 +38,7 @@ pub struct Knock {
 /// All that a node needs to take part.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[prost(skip_debug)]
-pub struct Grant {
+pub struct Credentials {
     #[prost(string, tag = "1")]
     pub cluster: String,
     #[prost(message, required, tag = "2")]
@@ -64,19 +64,19 @@ pub struct Grant {
     pub secrets: Option<Secrets>,
     /// `None` if no leader has confirmed the standing.
     #[prost(message, optional, tag = "11")]
-    pub bulletin: Option<Bulletin>,
+    pub token_list: Option<TokenList>,
 }
 
 impl Secrets {
-    pub fn grant(
+    pub fn credentials(
         &self,
         cluster: String,
         standing: Standing,
         tls_key: &[u8],
         life: Duration,
-    ) -> Result<Grant, String> {
+    ) -> Result<Credentials, String> {
         let is_manager = standing.host.is_manager;
-        Ok(Grant {
+        Ok(Credentials {
             cluster,
             seal: self.seal(&standing),
             keys: self.cluster_keys(standing.step),
@@ -86,7 +86,7 @@ impl Secrets {
             life_ms: life.as_millis() as u64,
             made_ms: UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64,
             secrets: is_manager.then(|| self.clone()),
-            bulletin: None,
+            token_list: None,
             standing,
         })
     }

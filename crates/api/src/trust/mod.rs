@@ -2,17 +2,17 @@
 //!
 //! docs/internals/protocol.md explains the design.
 
-mod authority;
-pub(crate) mod door;
+mod ca;
 pub(crate) mod follow;
+pub(crate) mod issuer;
+mod join_token;
 mod messages;
 pub(crate) mod routes;
 mod secrets;
 pub(crate) mod state;
-mod ticket;
 
-pub use authority::{MANAGER_NAME, NODE_NAME, TlsKey, pem};
-pub use messages::{Grant, Knock};
+pub use ca::{MANAGER_NAME, NODE_NAME, TlsKey, pem};
+pub use join_token::{BadJoinToken, JoinToken, Kind};
+pub use messages::{Credentials, JoinRequest};
 pub use secrets::{Secrets, digest, id_of, random};
 pub use state::Enrolment;
-pub use ticket::{BadTicket, Kind, Ticket};

@@ -8,16 +8,16 @@ use dui_client::{
     ApiToken, Code, Expulsion, HostList, Invitation, InvitationList, JoinedHost, NewInvitation,
     NewToken, Problem, Protection, Rollout, TokenList, parse_duration, rfc3339,
 };
-use dui_kv::roster::{self, Bulletin, Edit, Host, Target};
+use dui_kv::roster::{self, Edit, Host, Target, TokenList};
 
 use dui_node::service::roster::{Answer, Wish};
 use serde::de::DeserializeOwned;
 
-use super::authority::{pem, tls_name};
-use super::door::accepted;
+use super::ca::{pem, tls_name};
 use super::follow::now_ms;
+use super::issuer::accepted;
+use super::join_token::{JoinToken, Kind};
 use super::secrets::{digest, random};
-use super::ticket::{Kind, Ticket};
 use crate::access::auth::{LOCAL, Role, Token};
 use crate::app::App;
 use crate::consistent::{unread, unwritten};
@@ -33,7 +33,7 @@ use crate::queries::live;
 /// Room for 64 prefixes of 256 bytes, in JSON.
 pub(crate) const TOKEN_BYTES_MAX: usize = 128 << 10;
 const TLS_NAMES_MAX: usize = 8;
-/// How many addresses a ticket has.
+/// How many addresses a join token has.
 const ADDRESSES_MAX: usize = 3;
 const TTL_MAX: Duration = Duration::from_hours(24 * 3_653);
 
@@ -83,7 +83,7 @@ pub(crate) async fn protection(State(app): State<App>) -> Result<Json<Protection
 )]
 pub(crate) async fn tokens(State(app): State<App>) -> Result<Json<TokenList>, Refusal> {
     let (all, mut list) = (
-        call(&app, None, Wish::Invitations).await?.bulletin.tokens,
+        call(&app, None, Wish::Invitations).await?.token_list.tokens,
         TokenList::default(),
     );
     list.tokens.extend(
@@ -115,12 +115,12 @@ pub(crate) async fn create_token(
     Body(body): Body,
 ) -> Result<Json<ApiToken>, Refusal> {
     let new: NewToken = parse(&body)?;
-    let mut ticket = ticket(&app, Kind::Client, [0; 20]);
-    ticket.secret.copy_from_slice(&entropy()?[..20]);
+    let mut join_token = join_token(&app, Kind::Client, [0; 20]);
+    join_token.secret.copy_from_slice(&entropy()?[..20]);
     let line = Token::new(
         new.role.parse::<Role>().map_err(bad)?,
         &new.name,
-        &ticket.api_token(),
+        &join_token.api_token(),
     )
     .map_err(bad)?;
     let line = line.with_prefixes(new.prefixes.into_iter().map(Vec::from).collect());
@@ -149,18 +149,18 @@ pub(crate) async fn create_token(
         created_ms: 0,
         expires_ms: new.ttl.as_deref().map(ttl_ms).transpose()?,
     };
-    let bulletin = call(&app, Some(Edit::AddToken(row.clone())), Wish::Progress)
+    let token_list = call(&app, Some(Edit::AddToken(row.clone())), Wish::Progress)
         .await?
-        .bulletin;
+        .token_list;
     let mut shown = shown_token(
-        bulletin
+        token_list
             .tokens
             .iter()
             .find(|it| it.name == row.name)
             .unwrap_or(&row),
     );
-    ticket.addresses = addresses(&app, &bulletin).await?;
-    (shown.token, shown.context) = (Some(ticket.api_token()), Some(ticket.text()));
+    join_token.addresses = addresses(&app, &token_list).await?;
+    (shown.token, shown.context) = (Some(join_token.api_token()), Some(join_token.text()));
     Ok(Json(shown))
 }
 
@@ -245,7 +245,7 @@ pub(crate) async fn revoke_invitation(
     State(app): State<App>,
     Segment(id): Segment,
 ) -> Result<Json<Invitation>, Refusal> {
-    let mut answer = call(&app, Some(Edit::RevokeInvitation(id)), Wish::Bulletin).await?;
+    let mut answer = call(&app, Some(Edit::RevokeInvitation(id)), Wish::TokenList).await?;
     Ok(Json(shown_invitation(
         answer.invitations.pop().unwrap_or_default(),
     )))
@@ -294,7 +294,7 @@ pub(crate) async fn expel(
     let mut answer = call(
         &app,
         Some(Edit::Expel(Target { text, node })),
-        Wish::Bulletin,
+        Wish::TokenList,
     )
     .await?;
     answer.hosts.sort_by_key(|it| Reverse(it.joined_ms));
@@ -352,9 +352,11 @@ async fn invitation(app: &App, new: NewInvitation) -> Result<Invitation, Refusal
             ))
         })
     };
-    let mut ticket = ticket(app, kind, secrets.invitation(&entropy()?));
+    let mut join_token = join_token(app, kind, secrets.invitation(&entropy()?));
     let row = roster::Invitation {
-        id: secrets.invitation_id(&ticket.secret).unwrap_or_default(),
+        id: secrets
+            .invitation_id(&join_token.secret)
+            .unwrap_or_default(),
         is_manager: kind == Kind::Manager,
         expires_ms: ttl_ms(new.ttl.as_deref().unwrap_or("24h"))?,
         uses_max: new.uses,
@@ -372,10 +374,10 @@ async fn invitation(app: &App, new: NewInvitation) -> Result<Invitation, Refusal
             "this manager has no cluster yet: \"dui status\" says why",
         ));
     }
-    let mut answer = call(app, Some(Edit::Invite(row)), Wish::Bulletin).await?;
-    ticket.addresses = addresses(app, &answer.bulletin).await?;
+    let mut answer = call(app, Some(Edit::Invite(row)), Wish::TokenList).await?;
+    join_token.addresses = addresses(app, &answer.token_list).await?;
     let mut shown = shown_invitation(answer.invitations.pop().unwrap_or_default());
-    shown.token = Some(ticket.text());
+    shown.token = Some(join_token.text());
     Ok(shown)
 }
 
@@ -384,9 +386,9 @@ async fn call(app: &App, edit: Option<Edit>, wish: Wish) -> Result<Answer, Refus
     accepted(app.service().roster(edit, wish).await.map_err(refusal)?)
 }
 
-fn ticket(app: &App, kind: Kind, secret: [u8; 20]) -> Ticket {
+fn join_token(app: &App, kind: Kind, secret: [u8; 20]) -> JoinToken {
     let pin = app.trust().enrolment.get().map(|it| digest(&it.ca));
-    Ticket {
+    JoinToken {
         kind,
         pin,
         secret,
@@ -394,8 +396,8 @@ fn ticket(app: &App, kind: Kind, secret: [u8; 20]) -> Ticket {
     }
 }
 
-/// Where a ticket leads: to this node and other live managers, but never to an enrolled worker.
-async fn addresses(app: &App, bulletin: &Bulletin) -> Result<Vec<String>, Refusal> {
+/// Where a join token leads: to this node and other live managers, but never to an enrolled worker.
+async fn addresses(app: &App, token_list: &TokenList) -> Result<Vec<String>, Refusal> {
     let own = own_url(app).await?;
     let Some(enrolment) = app.trust().enrolment.get() else {
         return Ok(vec![own]);
@@ -405,7 +407,7 @@ async fn addresses(app: &App, bulletin: &Bulletin) -> Result<Vec<String>, Refusa
         .iter()
         .map(|it| it.id.to_string())
         .collect();
-    let managers = bulletin
+    let managers = token_list
         .managers
         .iter()
         .filter(|it| live.contains(&it.node));

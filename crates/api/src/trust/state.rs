@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use dui_kv::roster::Bulletin;
+use dui_kv::roster::TokenList;
 use tokio::sync::{Notify, watch};
 
 use super::secrets::Secrets;
@@ -30,8 +30,8 @@ pub struct Enrolment {
 pub(crate) struct Trust {
     pub(crate) enrolment: OnceLock<Enrolment>,
     /// `None` until the node has got one.
-    pub(crate) bulletin: watch::Sender<Option<Arc<Bulletin>>>,
-    /// There may be a newer bulletin.
+    pub(crate) token_list: watch::Sender<Option<Arc<TokenList>>>,
+    /// There may be a newer token list.
     pub(crate) outdated: Notify,
     sources: Mutex<Sources>,
 }

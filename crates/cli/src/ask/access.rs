@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use dui::files::access::create;
 use dui::files::save::save;
-use dui_api::trust::Ticket;
+use dui_api::trust::JoinToken;
 use dui_client::{NewInvitation, NewToken};
 
 use super::client::client;
@@ -134,14 +134,21 @@ pub(crate) async fn create_token(args: CreateArgs) -> Result<(), Failure> {
     screen.answer(args.json, &made, || {
         Text::line(made.token.as_deref().unwrap_or_default())
     })?;
-    if let Some(ticket) = made
+    if let Some(join_token) = made
         .context
-        .and_then(|it| it.parse::<Ticket>().ok())
+        .and_then(|it| it.parse::<JoinToken>().ok())
         .filter(|_| !args.json)
     {
-        let lacks_ca =
-            ticket.pin.is_none() && ticket.addresses.iter().any(|it| it.starts_with("https:"));
-        if ticket.addresses.iter().any(|it| it.starts_with("http:")) {
+        let lacks_ca = join_token.pin.is_none()
+            && join_token
+                .addresses
+                .iter()
+                .any(|it| it.starts_with("https:"));
+        if join_token
+            .addresses
+            .iter()
+            .any(|it| it.starts_with("http:"))
+        {
             stderr::write(
                 "This node has no TLS, so others on the network can read the token when it is used.\n",
             );
@@ -153,7 +160,7 @@ pub(crate) async fn create_token(args: CreateArgs) -> Result<(), Failure> {
         stderr::write(&format!(
             "To use this token on another machine, run there:\n    dui context add {} {}{}\n",
             if is_word { &cluster } else { "dui" },
-            ticket.text(),
+            join_token.text(),
             if lacks_ca { " --ca-file ca.pem" } else { "" },
         ));
     }

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf, absolute};
 
 use dui::files::save::save;
-use dui_api::trust::{Kind, Ticket, id_of};
+use dui_api::trust::{JoinToken, Kind, id_of};
 use dui_client::Client;
 
 pub(crate) use store::{Context, chosen};
@@ -108,18 +108,18 @@ pub(crate) fn names() -> Vec<String> {
 }
 
 fn made(mut added: ContextAdd, place: &Path) -> Result<(String, Context), Failure> {
-    let ticket = added.token.as_deref().map(ticket).transpose()?;
-    if let Some(ticket) = ticket.as_ref().filter(|_| added.addr.is_empty()) {
-        added.addr.clone_from(&ticket.addresses);
+    let join_token = added.token.as_deref().map(join_token).transpose()?;
+    if let Some(join_token) = join_token.as_ref().filter(|_| added.addr.is_empty()) {
+        added.addr.clone_from(&join_token.addresses);
     }
     let addr: Vec<_> = added.addr.iter().map(|it| local::client(it)).collect();
     // Create a client only to validate the addresses.
     Client::of(&addr)?;
-    if let Some(ticket) = &ticket {
+    if let Some(join_token) = &join_token {
         let dir = place.with_file_name(TOKENS);
-        let file = added.token_file.insert(dir.join(id_of(&ticket.secret)));
+        let file = added.token_file.insert(dir.join(id_of(&join_token.secret)));
         let saved =
-            fs::create_dir_all(dir).and_then(|()| save(file, ticket.api_token().as_bytes()));
+            fs::create_dir_all(dir).and_then(|()| save(file, join_token.api_token().as_bytes()));
         saved.map_err(|error| {
             Failure::failed(format!("cannot write {}: {error}", file.display()))
         })?;
@@ -131,14 +131,14 @@ fn made(mut added: ContextAdd, place: &Path) -> Result<(String, Context), Failur
         ca_file: path(added.ca_file)?,
         client_cert: path(added.client_cert)?,
         client_key: path(added.client_key)?,
-        authority: ticket.and_then(|it| it.pin),
+        authority: join_token.and_then(|it| it.pin),
     };
     Ok((added.name, context))
 }
 
-fn ticket(text: &str) -> Result<Ticket, Failure> {
-    let problem = match text.parse::<Ticket>() {
-        Ok(ticket) if ticket.kind == Kind::Client => return Ok(ticket),
+fn join_token(text: &str) -> Result<JoinToken, Failure> {
+    let problem = match text.parse::<JoinToken>() {
+        Ok(join_token) if join_token.kind == Kind::Client => return Ok(join_token),
         Ok(_) => "this token is for \"dui join\"".into(),
         Err(bad) => bad.to_string(),
     };

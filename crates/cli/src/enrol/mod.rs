@@ -16,7 +16,7 @@ use dui::files::access::unreadable;
 use dui::files::text_file;
 use dui::host::awaits_backup;
 use dui::host::home::Home;
-use dui_api::trust::{BadTicket, Kind, Ticket};
+use dui_api::trust::{BadJoinToken, JoinToken, Kind};
 use dui_client::{Client, Error, NewInvitation};
 use futures_util::FutureExt;
 use tokio::time::sleep;
@@ -72,9 +72,9 @@ pub(crate) async fn join(args: JoinArgs) -> Result<u8, Failure> {
             ));
         }
     };
-    let ticket = token.parse::<Ticket>();
+    let parsed = token.parse::<JoinToken>();
     if let Err(mut problems) = Config::new().join_token(&token).check() {
-        if ticket == Err(BadTicket::Foreign) {
+        if parsed == Err(BadJoinToken::Foreign) {
             problems.push(
                 "in a cluster with its own key files, pass an address to \"dui run --join HOST\""
                     .into(),
@@ -82,13 +82,13 @@ pub(crate) async fn join(args: JoinArgs) -> Result<u8, Failure> {
         }
         return Err(Failure::usage(problems.join("\n")));
     }
-    if let (Some(typed), Ok(ticket)) = (given.filter(|it| it != "-"), &ticket) {
-        let Err(error) = hide(&typed, ticket);
+    if let (Some(typed), Ok(parsed)) = (given.filter(|it| it != "-"), &parsed) {
+        let Err(error) = hide(&typed, parsed);
         return Err(Failure::failed(format!(
             "cannot hide the token from other users: {error}; pass it with --join-token-file"
         )));
     }
-    let role = if ticket.is_ok_and(|it| it.kind == Kind::Manager) {
+    let role = if parsed.is_ok_and(|it| it.kind == Kind::Manager) {
         "manager"
     } else {
         "worker"
@@ -135,9 +135,9 @@ fn read(path: &Path, file: io::Result<impl io::Read>) -> Result<Zeroizing<String
 
 /// Starts this process anew, with the token on stdin. `ps` shows the arguments to everybody, and
 /// the commands of the node would inherit a variable.
-fn hide(typed: &str, ticket: &Ticket) -> io::Result<std::convert::Infallible> {
+fn hide(typed: &str, join_token: &JoinToken) -> io::Result<std::convert::Infallible> {
     let (stdin, mut pipe) = io::pipe()?;
-    pipe.write_all(ticket.text().as_bytes())?;
+    pipe.write_all(join_token.text().as_bytes())?;
     drop(pipe);
     let mut args = env::args_os();
     let name = args.next().unwrap_or_default();

@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use dui_api::trust::Ticket;
+use dui_api::trust::JoinToken;
 use dui_node::Port;
 
 /// How an empty data directory gets its keys.
@@ -13,7 +13,7 @@ pub(crate) enum Way {
     Init,
     /// With the saved secrets, or with new ones.
     Restore(Option<PathBuf>),
-    Join(Ticket),
+    Join(JoinToken),
 }
 
 #[derive(Clone, Debug)]
@@ -64,9 +64,9 @@ impl Default for HttpConfig {
 }
 
 impl HttpConfig {
-    pub(crate) fn ticket(&self) -> Option<&Ticket> {
+    pub(crate) fn join_token(&self) -> Option<&JoinToken> {
         match &self.way {
-            Some(Way::Join(ticket)) => Some(ticket),
+            Some(Way::Join(join_token)) => Some(join_token),
             _ => None,
         }
     }

@@ -368,10 +368,10 @@ impl Config {
 
     /// Joins a cluster with the token of an invitation, as `dui join` does.
     pub fn join_token(mut self, token: &str) -> Self {
-        use dui_api::trust::{Kind, Ticket};
-        let problem = match token.parse::<Ticket>() {
-            Ok(ticket) if ticket.kind != Kind::Client => {
-                self.http.way = Some(Way::Join(ticket));
+        use dui_api::trust::{JoinToken, Kind};
+        let problem = match token.parse::<JoinToken>() {
+            Ok(join_token) if join_token.kind != Kind::Client => {
+                self.http.way = Some(Way::Join(join_token));
                 return self.note("join-token", None);
             }
             Ok(_) => "this token is for \"dui context add\"".into(),

@@ -21,7 +21,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 pub(crate) use self::host::Host;
-use self::host::{Keeper, Settled};
+use self::host::{Renewer, Settled};
 use self::listeners::{Listeners, Mover};
 use self::tls_files::TlsFiles;
 use self::token_file::TokenFile;
@@ -37,7 +37,7 @@ pub(crate) struct Opened {
 pub(crate) struct Guarded {
     ports: Ports,
     app: App,
-    keeper: Option<Keeper>,
+    renewer: Option<Renewer>,
     tasks: JoinSet<()>,
 }
 
@@ -122,12 +122,12 @@ impl Opened {
         if tokens.is_some() || host.is_some() {
             owner::serve(app.clone(), ports.client.address, &mut tasks);
         }
-        let keeper = OptionFuture::from(host.map(|it| Keeper::new(it, config, &app, node)))
+        let renewer = OptionFuture::from(host.map(|it| Renewer::new(it, config, &app, node)))
             .await
             .transpose()?;
-        match keeper.as_ref().zip(node.data_dir()) {
-            Some((keeper, dir)) => {
-                host::home::serve(ports.client.address, &keeper.pin(), dir, &mut tasks)
+        match renewer.as_ref().zip(node.data_dir()) {
+            Some((renewer, dir)) => {
+                host::home::serve(ports.client.address, &renewer.pin(), dir, &mut tasks)
             }
             None => app.recall_tokens(None).await,
         }
@@ -142,7 +142,7 @@ impl Opened {
         Ok(Guarded {
             ports,
             app,
-            keeper,
+            renewer,
             tasks,
         })
     }
@@ -154,7 +154,7 @@ impl Guarded {
         let Self {
             ports,
             app,
-            keeper,
+            renewer,
             mut tasks,
         } = self;
         app.use_services(services.clone());
@@ -190,11 +190,11 @@ impl Guarded {
             let (_never, closed) = watch::channel(false);
             serve(&Port::health(probed), ports.health, moved_health, &closed).await;
         });
-        let (expelled, is_enrolled) = (watch::Sender::default(), keeper.is_some());
-        if let Some(keeper) = keeper {
-            let (keeping, expelled) = (keeper.run(addresses.clone()), expelled.clone());
+        let (expelled, is_enrolled) = (watch::Sender::default(), renewer.is_some());
+        if let Some(renewer) = renewer {
+            let (renewing, expelled) = (renewer.run(addresses.clone()), expelled.clone());
             tasks.spawn(async move {
-                if let Some(reason) = keeping.await {
+                if let Some(reason) = renewing.await {
                     tracing::error!(target: "dui", event = "expelled", reason);
                     expelled.send_replace(Some(reason));
                 }

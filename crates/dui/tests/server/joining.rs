@@ -4,7 +4,7 @@ use std::fs;
 use std::time::Duration;
 
 use dui::{Config, MemberState, Role, Server};
-use dui_api::trust::{Grant, Kind, Knock, MANAGER_NAME, NODE_NAME, Ticket, TlsKey};
+use dui_api::trust::{Credentials, JoinRequest, JoinToken, Kind, MANAGER_NAME, NODE_NAME, TlsKey};
 use dui_client::{Client, Code, Error, NewInvitation, NewToken, WatchFilter};
 use dui_node::kv::roster::{Edit, Host, Invitation};
 use dui_node::service::roster::Wish;
@@ -75,15 +75,15 @@ struct Stolen {
     #[prost(bytes = "vec", tag = "1")]
     secret: Vec<u8>,
     #[prost(message, required, tag = "4")]
-    grant: Grant,
+    credentials: Credentials,
 }
 
 fn stolen(place: &Place, name: &str) -> Stolen {
     Stolen::decode(&fs::read(place.path(name).join("host.papers")).unwrap()[24..]).unwrap()
 }
 
-async fn knock(at: &Server, knock: Knock) -> Result<Grant, Error> {
-    Ok(Grant::decode(client(at).visit(knock.encode_to_vec()).await?).unwrap())
+async fn join_request(at: &Server, join_request: JoinRequest) -> Result<Credentials, Error> {
+    Ok(Credentials::decode(client(at).visit(join_request.encode_to_vec()).await?).unwrap())
 }
 
 #[tokio::test]
@@ -91,29 +91,34 @@ async fn the_files_of_a_worker_yield_nothing_of_a_manager() {
     let place = Place::new();
     let (first, line) = founded(&place).await;
     let worker = ready(config(&place, "root").join_token(&line)).await;
-    let (Stolen { secret, grant }, manager) =
-        (stolen(&place, "root"), stolen(&place, "first").grant);
-    let lie = Knock {
+    let (
+        Stolen {
+            secret,
+            credentials,
+        },
+        manager,
+    ) = (stolen(&place, "root"), stolen(&place, "first").credentials);
+    let lie = JoinRequest {
         secret,
-        seal: grant.seal.clone(),
+        seal: credentials.seal.clone(),
         tls_key: TlsKey::read(&TlsKey::generate().unwrap()).unwrap().public(),
         host: Host {
             ip: "192.0.2.1".into(),
             tls_names: vec![MANAGER_NAME.into(), "db.example".into()],
             ..manager.standing.host
         },
-        ..Knock::default()
+        ..JoinRequest::default()
     };
-    let anew = Knock {
+    let anew = JoinRequest {
         secret: vec![1; 32],
         seal: Vec::new(),
-        invitation: line.parse::<Ticket>().unwrap().secret.into(),
+        invitation: line.parse::<JoinToken>().unwrap().secret.into(),
         ..lie.clone()
     };
     for got in [
-        grant.clone(),
-        knock(&first, lie.clone()).await.unwrap(),
-        knock(&first, anew).await.unwrap(),
+        credentials.clone(),
+        join_request(&first, lie.clone()).await.unwrap(),
+        join_request(&first, anew).await.unwrap(),
     ] {
         assert!(got.secrets.is_none() && !got.managers_key.contains("private"));
         let der = rustls::pki_types::CertificateDer::from(got.certificate);
@@ -128,16 +133,16 @@ async fn the_files_of_a_worker_yield_nothing_of_a_manager() {
             [true, false, false, false]
         );
     }
-    let mut promoted = grant.standing;
+    let mut promoted = credentials.standing;
     promoted.host.is_manager = true;
     for seal in [
-        [&grant.seal[..32], &promoted.encode_to_vec()].concat(),
+        [&credentials.seal[..32], &promoted.encode_to_vec()].concat(),
         manager.seal,
     ] {
         assert!(
-            knock(
+            join_request(
                 &first,
-                Knock {
+                JoinRequest {
                     seal,
                     ..lie.clone()
                 }
@@ -162,7 +167,7 @@ async fn the_files_of_a_worker_yield_nothing_of_a_manager() {
         worker
             .consistent()
             .with_token(&admin)
-            .roster(invite, Wish::Bulletin)
+            .roster(invite, Wish::TokenList)
             .await
             .unwrap_err()
             .denial()
@@ -179,15 +184,15 @@ async fn the_files_of_a_worker_yield_nothing_of_a_manager() {
     );
 
     // A joiner that finds the worker at a manager's address breaks off the handshake.
-    let ticket: Ticket = first
+    let join_token: JoinToken = first
         .invite(Role::Manager, DAY)
         .await
         .unwrap()
         .parse()
         .unwrap();
-    let astray = Ticket {
+    let astray = JoinToken {
         addresses: vec![url(&worker)],
-        ..ticket
+        ..join_token
     }
     .text();
     assert!(
@@ -195,7 +200,7 @@ async fn the_files_of_a_worker_yield_nothing_of_a_manager() {
             .await
             .contains("gets no secret")
     );
-    let forged = Ticket {
+    let forged = JoinToken {
         kind: Kind::Manager,
         ..line.parse().unwrap()
     }
@@ -314,13 +319,13 @@ async fn a_directory_stays_with_its_cluster() {
     let place = Place::new();
     let (first, line) = founded(&place).await;
     let other = ready(config(&place, "other").init()).await;
-    let foreign: Ticket = other
+    let foreign: JoinToken = other
         .invite(Role::Worker, DAY)
         .await
         .unwrap()
         .parse()
         .unwrap();
-    let astray = Ticket {
+    let astray = JoinToken {
         addresses: vec![url(&first)],
         ..foreign.clone()
     }

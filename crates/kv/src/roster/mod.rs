@@ -12,6 +12,6 @@ mod state;
 
 pub use renewal::{Renewal, Sight};
 pub use rotation::{PATIENCE, Rotation, keys_at};
-pub use rows::{Bulletin, Host, Invitation, Patch, Standing, Token};
+pub use rows::{Host, Invitation, Patch, Standing, Token, TokenList};
 pub use rules::{Edit, Refused, Target, Visit, World};
 pub use state::Roster;

@@ -21,7 +21,7 @@ pub struct Sight {
     /// Whether this is a worker that hears a manager. Its key is right then, and thousands of
     /// requests would only delay an election.
     pub hears_manager: bool,
-    /// The step of the rotation in the node's bulletin.
+    /// The step of the rotation in the node's token list.
     pub announced: u64,
     /// The step whose keys it uses.
     pub step: u64,

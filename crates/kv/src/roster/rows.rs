@@ -88,7 +88,7 @@ pub struct Standing {
 
 /// The part of the roster that every node keeps.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct Bulletin {
+pub struct TokenList {
     #[prost(message, repeated, tag = "1")]
     pub tokens: Vec<Token>,
     #[prost(uint64, tag = "2")]
@@ -173,7 +173,7 @@ impl Standing {
     }
 }
 
-impl Bulletin {
+impl TokenList {
     /// Names the contents. A revision would not do: it comes again after a restore.
     pub fn edition(&self) -> [u8; 32] {
         blake3::hash(&self.encode_to_vec()).into()

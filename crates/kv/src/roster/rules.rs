@@ -223,7 +223,7 @@ impl Roster {
             return Ok(());
         }
         let of_managers = || {
-            self.bulletin()
+            self.token_list()
                 .managers
                 .iter()
                 .flat_map(|it| it.tls_names.iter().chain([&it.ip]))
@@ -237,7 +237,7 @@ impl Roster {
         // An invitation that has ended stays while there is room, to tell a late host why.
         if self.invitations.len() >= INVITATIONS_MAX {
             let names_manager = |id: &str| {
-                self.bulletin()
+                self.token_list()
                     .managers
                     .iter()
                     .any(|it| it.invitation == id)

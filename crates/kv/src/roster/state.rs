@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::rotation::Rotation;
-use super::rows::{Bulletin, Host, Invitation, Patch, Standing, Token};
+use super::rows::{Host, Invitation, Patch, Standing, Token, TokenList};
 
 /// How many expelled hosts a standing names.
 const RECALLED_MAX: usize = 64;
@@ -24,7 +24,7 @@ pub struct Roster {
     /// The ids of hosts, each with its place in the order of the expulsions.
     pub(super) expelled: BTreeMap<Arc<str>, usize>,
     /// Every node asks for it after a change, so it is made once.
-    bulletin: Bulletin,
+    token_list: TokenList,
 }
 
 impl Roster {
@@ -41,8 +41,8 @@ impl Roster {
         self.rotation
     }
 
-    pub fn bulletin(&self) -> &Bulletin {
-        &self.bulletin
+    pub fn token_list(&self) -> &TokenList {
+        &self.token_list
     }
 
     pub fn invitations(&self) -> impl Iterator<Item = &Invitation> {
@@ -119,7 +119,7 @@ impl Roster {
             let place = self.expelled.len();
             self.expelled.entry(id.into()).or_insert(place);
         }
-        self.bulletin = Bulletin {
+        self.token_list = TokenList {
             tokens: rows(&self.tokens),
             step: self.rotation.step,
             managers: self.hosts().filter(|it| it.is_manager).cloned().collect(),

@@ -246,7 +246,7 @@ fn tokens_have_one_name_each_and_a_limit_until_they_expire() {
     leader.now_ms = 50;
     leader.edit(token("ci", "b")).unwrap();
     assert_eq!(
-        leader.store.roster().bulletin().tokens[0].expires_ms,
+        leader.store.roster().token_list().tokens[0].expires_ms,
         Some(100)
     );
     refused(leader.expel("ann"), "own_files");
@@ -326,7 +326,7 @@ fn new_secrets_end_all_hosts_and_the_tokens_of_administrators() {
     assert!(roster.hosts().map(|it| &it.id).eq(["new"]));
     assert!(
         roster
-            .bulletin()
+            .token_list()
             .tokens
             .iter()
             .map(|it| &it.name)

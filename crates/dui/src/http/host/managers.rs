@@ -4,7 +4,7 @@ use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use dui_api::trust::{Grant, Knock, MANAGER_NAME, digest};
+use dui_api::trust::{Credentials, JoinRequest, MANAGER_NAME, digest};
 use dui_client::{Client, Code, Error};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -21,23 +21,25 @@ pub(super) async fn ask(
     urls: &[String],
     pin: &[u8],
     source: IpAddr,
-    knock: &Knock,
-) -> Result<Grant, Vec<Error>> {
+    join_request: &JoinRequest,
+) -> Result<Credentials, Vec<Error>> {
     let (mut urls, mut asked) = (urls.iter(), FuturesUnordered::new());
-    let (mut grants, mut errors) = (Vec::new(), Vec::new());
+    let (mut answers, mut errors) = (Vec::new(), Vec::new());
     loop {
         asked.extend(
             urls.next()
-                .map(|url| ask_one(url, pin.into(), source, knock)),
+                .map(|url| ask_one(url, pin.into(), source, join_request)),
         );
         match timeout(STAGGER, asked.next()).await {
-            Ok(Some(Ok(grant))) if grant.bulletin.is_some() => return Ok(grant),
-            Ok(Some(Ok(grant))) => grants.push(grant),
+            Ok(Some(Ok(credentials))) if credentials.token_list.is_some() => {
+                return Ok(credentials);
+            }
+            Ok(Some(Ok(credentials))) => answers.push(credentials),
             Ok(Some(Err(error))) if is_final(&error) => return Err(vec![error]),
             Ok(Some(Err(error))) => errors.push(error),
-            Err(_) if grants.is_empty() || urls.len() > 0 => {}
+            Err(_) if answers.is_empty() || urls.len() > 0 => {}
             Ok(None) | Err(_) => {
-                return grants
+                return answers
                     .into_iter()
                     .max_by_key(|it| it.standing.step)
                     .ok_or(errors);
@@ -46,7 +48,12 @@ pub(super) async fn ask(
     }
 }
 
-async fn ask_one(url: &str, pin: Vec<u8>, source: IpAddr, knock: &Knock) -> Result<Grant, Error> {
+async fn ask_one(
+    url: &str,
+    pin: Vec<u8>,
+    source: IpAddr,
+    join_request: &JoinRequest,
+) -> Result<Credentials, Error> {
     let client = Client::new(url)?.pinned(MANAGER_NAME, move |ca| *pin == digest(ca));
     // The certificate of a worker names the address from which it asks.
     let client = client.with_source(source).with_timeout(ANSWER_MAX);
@@ -55,8 +62,8 @@ async fn ask_one(url: &str, pin: Vec<u8>, source: IpAddr, knock: &Knock) -> Resu
             .await
             .map_err(io::Error::other)
     });
-    let answer = client.visit(knock.encode_to_vec()).await?;
-    Grant::decode(answer).map_err(|why| Error::NotUnderstood {
+    let answer = client.visit(join_request.encode_to_vec()).await?;
+    Credentials::decode(answer).map_err(|why| Error::NotUnderstood {
         address: url.into(),
         why: why.to_string(),
     })

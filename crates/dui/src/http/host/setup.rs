@@ -8,17 +8,17 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
-use dui_api::trust::{Grant, Kind, Secrets, Ticket, TlsKey, digest, id_of, pem, random};
+use dui_api::trust::{Credentials, JoinToken, Kind, Secrets, TlsKey, digest, id_of, pem, random};
 use dui_client::Error;
 use dui_node::core::{ManagersKeys, NodeName, Role};
-use dui_node::kv::roster::{self, Bulletin, Standing};
+use dui_node::kv::roster::{self, Standing, TokenList};
 use dui_node::{Location, PeerPlace, Place, Port, Reserved};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use super::home::CA_FILE;
+use super::host_file::{Chosen, HostFile, keyring, read_secrets};
 use super::managers;
-use super::papers::{Chosen, Papers, keyring, read_secrets};
 use crate::config::{Config, PAPERS, TOKEN_FILE, Way, has_file};
 
 /// For how long a join tries again, as during an election.
@@ -33,17 +33,17 @@ const CLOCK_OFF_MAX: Duration = Duration::from_hours(24);
 pub(crate) struct Host {
     dir: PathBuf,
     reserved: Reserved,
-    papers: Option<Papers>,
+    host_file: Option<HostFile>,
     /// The peers that the operator has named.
     peers: Vec<PeerPlace>,
 }
 
 /// A host that has its grant.
 pub(crate) struct Settled {
-    pub(super) papers: Papers,
-    pub(super) grant: Grant,
+    pub(super) host_file: HostFile,
+    pub(super) credentials: Credentials,
     /// Only just after a join.
-    pub(super) bulletin: Option<Bulletin>,
+    pub(super) token_list: Option<TokenList>,
     pub(crate) managers_keys: ManagersKeys,
 }
 
@@ -82,8 +82,8 @@ impl Host {
         refuse_own_keys(config)?;
         let dir = config.node.data_dir.clone().map_or_else(default_dir, Ok)?;
         let reserved = Reserved::open(&dir).map_err(|error| error.to_string())?;
-        let papers = Papers::read(&dir)?;
-        if papers.is_none()
+        let host_file = HostFile::read(&dir)?;
+        if host_file.is_none()
             && (reserved.has_cluster || config.http.way.is_none())
             && has_file(&dir, TOKEN_FILE)?
         {
@@ -92,12 +92,13 @@ impl Host {
                 dir.display()
             ));
         }
-        let papers = usable(papers, config.http.way.as_ref(), reserved.has_cluster);
-        let papers = papers.map_err(|why| format!("data directory {} {why}", dir.display()))?;
-        let granted = papers.as_ref().and_then(|it| it.grant.as_ref());
+        let host_file = usable(host_file, config.http.way.as_ref(), reserved.has_cluster);
+        let host_file =
+            host_file.map_err(|why| format!("data directory {} {why}", dir.display()))?;
+        let granted = host_file.as_ref().and_then(|it| it.credentials.as_ref());
         let is_invited = config
             .http
-            .ticket()
+            .join_token()
             .is_none_or(|it| it.kind == Kind::Manager);
         set_role(
             config,
@@ -107,7 +108,7 @@ impl Host {
         let peers = config.join.clone();
         let urls = config
             .http
-            .ticket()
+            .join_token()
             .into_iter()
             .flat_map(|it| &it.addresses);
         let ways: Vec<PeerPlace> = urls
@@ -125,14 +126,14 @@ impl Host {
         config.join.extend(ways);
         config.node.keys = keyring(&[random()?.into()])?;
         config.node.data_dir = Some(dir.clone());
-        if let Some(papers) = &papers {
-            recall(&papers.chosen, config);
-            config.join.extend(peers_of(papers));
+        if let Some(host_file) = &host_file {
+            recall(&host_file.chosen, config);
+            config.join.extend(peers_of(host_file));
         }
         Ok(Some(Self {
             dir,
             reserved,
-            papers,
+            host_file,
             peers,
         }))
     }
@@ -153,77 +154,89 @@ impl Host {
             ip: location.advertise().to_string(),
             ..roster::Host::default()
         };
-        let mut papers = match (self.papers.take(), config.http.ticket()) {
-            (Some(papers), _) if papers.grant.is_some() => papers,
-            (begun, Some(ticket)) => self.join(begun, ticket, said, config, location).await?,
+        let mut host_file = match (self.host_file.take(), config.http.join_token()) {
+            (Some(host_file), _) if host_file.credentials.is_some() => host_file,
+            (begun, Some(join_token)) => {
+                self.join(begun, join_token, said, config, location).await?
+            }
             (_, None) => {
                 let config = config.clone();
                 apart(move || found(&config, said)).await?
             }
         };
-        let bulletin = papers.grant.as_mut().and_then(|it| it.bulletin.take());
-        let grant = papers.grant.clone().unwrap_or_default();
-        papers.chosen = chosen(config);
-        self.store(&papers).await?;
+        let token_list = host_file
+            .credentials
+            .as_mut()
+            .and_then(|it| it.token_list.take());
+        let credentials = host_file.credentials.clone().unwrap_or_default();
+        host_file.chosen = chosen(config);
+        self.store(&host_file).await?;
 
-        if config.chosen.contains("cluster") && config.node.cluster.as_str() != grant.cluster {
+        if config.chosen.contains("cluster") && config.node.cluster.as_str() != credentials.cluster
+        {
             return Err(format!(
                 "this host belongs to the cluster '{}': leave out --cluster",
-                grant.cluster
+                credentials.cluster
             ));
         }
-        set_role(config, grant.standing.host.is_manager)?;
+        set_role(config, credentials.standing.host.is_manager)?;
         let node = &mut config.node;
-        node.cluster = grant
+        node.cluster = credentials
             .cluster
             .parse()
             .map_err(|why| format!("the name of the cluster: {why}"))?;
         node.name = node
             .name
             .take()
-            .or_else(|| grant.standing.host.name.parse().ok());
+            .or_else(|| credentials.standing.host.name.parse().ok());
         // Once the cluster exists, a manager that has lost its log must not found another.
-        node.expect = (!papers.is_listed && !papers.restores).then_some(1);
+        node.expect = (!host_file.is_listed && !host_file.restores).then_some(1);
         // Before the restore, this manager cannot know which keys an expelled host has.
-        if papers.is_listed || !papers.restores {
-            node.keys = keyring(&grant.keys)?;
+        if host_file.is_listed || !host_file.restores {
+            node.keys = keyring(&credentials.keys)?;
         }
-        config.join = self.peers.into_iter().chain(peers_of(&papers)).collect();
-        let managers_keys = ManagersKeys::parse(&grant.managers_key).map_err(|it| it.1)?;
+        config.join = self.peers.into_iter().chain(peers_of(&host_file)).collect();
+        let managers_keys = ManagersKeys::parse(&credentials.managers_key).map_err(|it| it.1)?;
         Ok(Settled {
-            papers,
-            grant,
-            bulletin,
+            host_file,
+            credentials,
+            token_list,
             managers_keys,
         })
     }
 
     async fn join(
         &self,
-        begun: Option<Papers>,
-        ticket: &Ticket,
+        begun: Option<HostFile>,
+        join_token: &JoinToken,
         said: roster::Host,
         config: &Config,
         location: &Location,
-    ) -> Result<Papers, String> {
+    ) -> Result<HostFile, String> {
         let mut may_be_listed = begun.is_some();
-        let mut papers = begun.map_or_else(|| Papers::new(ticket.pin.unwrap_or_default()), Ok)?;
-        self.store(&papers).await?;
-        let mut knock = papers.knock(said)?;
-        (knock.invitation, knock.may_rename) = (ticket.secret.into(), config.node.name.is_none());
-        knock.cluster = config
+        let mut host_file =
+            begun.map_or_else(|| HostFile::new(join_token.pin.unwrap_or_default()), Ok)?;
+        self.store(&host_file).await?;
+        let mut join_request = host_file.join_request(said)?;
+        (join_request.invitation, join_request.may_rename) =
+            (join_token.secret.into(), config.node.name.is_none());
+        join_request.cluster = config
             .chosen
             .contains("cluster")
             .then(|| config.node.cluster.to_string());
         let until = Instant::now() + JOIN_MAX;
-        let grant = loop {
-            let errors =
-                match managers::ask(&ticket.addresses, &papers.pin, location.bind().ip(), &knock)
-                    .await
-                {
-                    Ok(grant) => break grant,
-                    Err(errors) => errors,
-                };
+        let credentials = loop {
+            let errors = match managers::ask(
+                &join_token.addresses,
+                &host_file.pin,
+                location.bind().ip(),
+                &join_request,
+            )
+            .await
+            {
+                Ok(credentials) => break credentials,
+                Err(errors) => errors,
+            };
             may_be_listed |= errors
                 .iter()
                 .any(|it| it.may_pass() && !matches!(it, Error::Unreachable { .. }));
@@ -245,7 +258,7 @@ impl Host {
                 managers::explain(&errors)
             ));
         };
-        let off = Duration::from_millis(grant.made_ms.abs_diff(now_ms()));
+        let off = Duration::from_millis(credentials.made_ms.abs_diff(now_ms()));
         if off > CLOCK_OFF_MAX {
             let hours = off.as_secs() / 3_600;
             return Err(format!(
@@ -257,24 +270,27 @@ impl Host {
                 remedy = "set the clock of this host or of the manager: the ends of tokens and certificates depend on it",
             );
         }
-        papers
-            .managers
-            .extend(grant.bulletin.iter().flat_map(|it| it.managers.clone()));
-        (papers.grant, papers.is_listed) = (Some(grant), true);
-        Ok(papers)
+        host_file.managers.extend(
+            credentials
+                .token_list
+                .iter()
+                .flat_map(|it| it.managers.clone()),
+        );
+        (host_file.credentials, host_file.is_listed) = (Some(credentials), true);
+        Ok(host_file)
     }
 
     /// Writes only what differs, so a full disk does not prevent a restart.
-    async fn store(&self, papers: &Papers) -> Result<(), String> {
-        let (files, papers, dir) = (self.reserved.files(), papers.clone(), self.dir.clone());
+    async fn store(&self, host_file: &HostFile) -> Result<(), String> {
+        let (files, host_file, dir) = (self.reserved.files(), host_file.clone(), self.dir.clone());
         let write = move |dir: &Path| {
-            if Papers::read(dir).ok().flatten().as_ref() != Some(&papers) {
-                papers.write(&files)?;
+            if HostFile::read(dir).ok().flatten().as_ref() != Some(&host_file) {
+                host_file.write(&files)?;
             }
-            let derived = papers.grant.iter().flat_map(|it| {
+            let derived = host_file.credentials.iter().flat_map(|it| {
                 [
                     (CA_FILE, pem("CERTIFICATE", &it.ca)),
-                    (TOKEN_FILE, papers.local_token() + "\n"),
+                    (TOKEN_FILE, host_file.local_token() + "\n"),
                 ]
             });
             for (name, text) in derived {
@@ -302,28 +318,30 @@ impl Host {
 
 /// The papers with which this start goes on. The error continues "data directory DIR".
 fn usable(
-    papers: Option<Papers>,
+    host_file: Option<HostFile>,
     way: Option<&Way>,
     has_cluster: bool,
-) -> Result<Option<Papers>, String> {
+) -> Result<Option<HostFile>, String> {
     const OTHER: &str = "belongs to another cluster: pass another --data-dir, or remove this one if that cluster no longer needs it";
-    let Some(papers) = papers else {
+    let Some(host_file) = host_file else {
         return if has_cluster {
             Err(OTHER.into())
         } else {
             Ok(None)
         };
     };
-    let is_bound = papers.is_listed || has_cluster;
-    let host = papers.grant.as_ref().map(|it| &it.standing.host);
+    let is_bound = host_file.is_listed || has_cluster;
+    let host = host_file.credentials.as_ref().map(|it| &it.standing.host);
     let problem = match (way, host) {
         (None, None) => "has a join that did not finish: run the line with \"dui join\" again",
-        (Some(Way::Join(ticket)), _) if ticket.pin.is_some_and(|it| it == *papers.pin) => {
+        (Some(Way::Join(join_token)), _)
+            if join_token.pin.is_some_and(|it| it == *host_file.pin) =>
+        {
             match host {
-                Some(host) if host.is_manager != (ticket.kind == Kind::Manager) => {
+                Some(host) if host.is_manager != (join_token.kind == Kind::Manager) => {
                     "has a node of the other role: restart it with \"dui run --data-dir\", or pass another --data-dir"
                 }
-                _ => return Ok(Some(papers)),
+                _ => return Ok(Some(host_file)),
             }
         }
         (Some(_), _) if !is_bound => return Ok(None),
@@ -331,35 +349,35 @@ fn usable(
         (Some(_), Some(host)) if !host.invitation.is_empty() => {
             "has joined a cluster: restart its node with \"dui run --data-dir\", or pass another --data-dir for a new cluster"
         }
-        (Some(Way::Restore(_)), _) if !papers.restores => {
+        (Some(Way::Restore(_)), _) if !host_file.restores => {
             "has a cluster: a restore needs an empty one"
         }
-        _ => return Ok(Some(papers)),
+        _ => return Ok(Some(host_file)),
     };
     Err(problem.into())
 }
 
 /// The papers of the first manager, which grants them to itself.
-fn found(config: &Config, said: roster::Host) -> Result<Papers, String> {
+fn found(config: &Config, said: roster::Host) -> Result<HostFile, String> {
     let saved = match &config.http.way {
         Some(Way::Restore(Some(path))) => read_secrets(path)?,
-        _ => Grant {
+        _ => Credentials {
             cluster: config.node.cluster.to_string(),
-            ..Grant::default()
+            ..Credentials::default()
         },
     };
     let has_saved_secrets = saved.secrets.is_some();
     let secrets = saved.secrets.map_or_else(Secrets::generate, Ok)?;
-    let papers = Papers::new(digest(secrets.ca()))?;
+    let host_file = HostFile::new(digest(secrets.ca()))?;
     let host = roster::Host {
-        id: id_of(&papers.secret),
+        id: id_of(&host_file.secret),
         is_manager: true,
         joined_ms: now_ms(),
         ..said
     };
-    let key = TlsKey::read(&papers.tls_key)?.public();
-    Ok(Papers {
-        grant: Some(secrets.grant(
+    let key = TlsKey::read(&host_file.tls_key)?.public();
+    Ok(HostFile {
+        credentials: Some(secrets.credentials(
             saved.cluster,
             Standing {
                 host,
@@ -370,7 +388,7 @@ fn found(config: &Config, said: roster::Host) -> Result<Papers, String> {
         )?),
         restores: matches!(config.http.way, Some(Way::Restore(_))),
         has_saved_secrets,
-        ..papers
+        ..host_file
     })
 }
 
@@ -456,9 +474,9 @@ fn recall(
     }
 }
 
-fn peers_of(papers: &Papers) -> impl Iterator<Item = PeerPlace> {
-    let own = id_of(&papers.secret);
-    let others = papers.managers.iter().filter(move |it| it.id != own);
+fn peers_of(host_file: &HostFile) -> impl Iterator<Item = PeerPlace> {
+    let own = id_of(&host_file.secret);
+    let others = host_file.managers.iter().filter(move |it| it.id != own);
     others
         .filter_map(roster::Host::peer_address)
         .map(PeerPlace::from)

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dui_core::NodeId;
-use dui_kv::roster::{Bulletin, Edit, Host, Invitation, Patch, Refused, Roster, Standing, World};
+use dui_kv::roster::{Edit, Host, Invitation, Patch, Refused, Roster, Standing, TokenList, World};
 use dui_kv::{AuthError, Change, Level, Store};
 use prost::Message;
 use tokio::time::{Instant, timeout_at};
@@ -18,15 +18,15 @@ use crate::service::forward::method::Method;
 use crate::service::rights::identity::Knowledge;
 use crate::service::route::{Call, Effect, Needs, Plan};
 
-/// How long an answer waits until all live members have the bulletin.
+/// How long an answer waits until all live members have the token list.
 const SPREAD_MAX: Duration = Duration::from_secs(1);
 
-/// What an answer must have besides the bulletin. Nodes send the numbers.
+/// What an answer must have besides the token list. Nodes send the numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub enum Wish {
     /// Any member may ask for this, as each may know the token file.
-    Bulletin = 0,
+    TokenList = 0,
     Invitations = 1,
     /// It has only names of members, so any of them may ask.
     Progress = 2,
@@ -47,7 +47,7 @@ pub struct Answer {
     #[prost(message, optional, tag = "1")]
     pub refused: Option<Refused>,
     #[prost(message, required, tag = "2")]
-    pub bulletin: Bulletin,
+    pub token_list: TokenList,
     /// The open ones, or the one that was edited.
     #[prost(message, repeated, tag = "3")]
     pub invitations: Vec<Invitation>,
@@ -154,7 +154,7 @@ impl Service {
             let roster = self.copy().map_err(|_| Error::LeaderLost)?.roster().clone();
             let (edition, progress) = spread.borrow_and_update().clone();
             let is_wanted = is_late || progress.waiting.is_empty();
-            if !roster.is_used() || is_wanted && edition == roster.bulletin().edition() {
+            if !roster.is_used() || is_wanted && edition == roster.token_list().edition() {
                 return Ok((progress, roster.rotation().steps_left()));
             }
             let until = if is_late {
@@ -172,7 +172,7 @@ impl Service {
 
 impl Answer {
     fn completed(mut self, roster: &Roster, edit: &Edit) -> Self {
-        self.bulletin = roster.bulletin().clone();
+        self.token_list = roster.token_list().clone();
         match edit {
             Edit::Visit(visit) => self.standing = roster.standing(&visit.host.id),
             Edit::Invite(Invitation { id, .. }) | Edit::RevokeInvitation(id) => {
@@ -246,11 +246,11 @@ impl Call for Ask {
         let (roster, mut answer) = match &self.edit {
             Some(edit) => service.edit(roster, edit).await?,
             None => {
-                let bulletin = roster.bulletin().clone();
+                let token_list = roster.token_list().clone();
                 (
                     roster,
                     Answer {
-                        bulletin,
+                        token_list,
                         ..Answer::default()
                     },
                 )
@@ -267,7 +267,7 @@ impl Call for Ask {
             Wish::Progress if answer.refused.is_none() => {
                 (answer.progress, answer.steps_left) = service.progress().await?
             }
-            Wish::Progress | Wish::Bulletin => {}
+            Wish::Progress | Wish::TokenList => {}
         }
         Ok(answer)
     }

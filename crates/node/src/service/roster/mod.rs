@@ -1,11 +1,11 @@
 //! Roster: reads and changes the tokens, invitations and hosts of the cluster, on any node.
 
 mod call;
-mod herald;
+mod rollout;
 pub(super) mod spread;
 
 pub(super) use call::Ask;
 pub use call::{Answer, Wish};
-pub use herald::QUERY;
-pub(crate) use herald::herald;
+pub use rollout::QUERY;
+pub(crate) use rollout::roll_out;
 pub use spread::Progress;

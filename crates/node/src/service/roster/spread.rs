@@ -1,4 +1,4 @@
-//! Spread: what the leader knows about how far the bulletin has come.
+//! Spread: what the leader knows about how far the token list has come.
 
 use prost::Message;
 use tokio::sync::{Notify, watch};
@@ -7,11 +7,11 @@ use tokio::sync::{Notify, watch};
 pub(crate) struct Spread {
     /// The roster has changed.
     pub(super) changed: Notify,
-    /// The edition of a bulletin, and who lacks it.
+    /// The edition of a token list, and who lacks it.
     pub(super) progress: watch::Sender<([u8; 32], Progress)>,
 }
 
-/// The names of the members that have not confirmed the present bulletin.
+/// The names of the members that have not confirmed the present token list.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Progress {
     /// Those that are alive.

@@ -1,10 +1,10 @@
-//! Keeper: renews the certificate and the cluster keys of a running node.
+//! Renewer: renews the certificate and the cluster keys of a running node.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use dui_api::App;
-use dui_api::trust::{Enrolment, Grant};
+use dui_api::trust::{Credentials, Enrolment};
 use dui_client::{Code, Error};
 use dui_node::Handle;
 use dui_node::core::{MemberState, Role};
@@ -13,8 +13,8 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::host_file::{HostFile, keyring};
 use super::managers;
-use super::papers::{Papers, keyring};
 use super::setup::{Settled, host_name};
 use crate::config::Config;
 
@@ -22,10 +22,10 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// A renewal that has failed for this long is a condition.
 const FAILING_MAX: Duration = Duration::from_secs(10);
 
-pub(crate) struct Keeper {
+pub(crate) struct Renewer {
     app: App,
     node: Handle,
-    papers: watch::Sender<Papers>,
+    host_file: watch::Sender<HostFile>,
     /// What is on the disk: the step of the rotation, and whether the host is listed.
     stored: (watch::Sender<u64>, watch::Sender<bool>),
     /// Why the papers are not on the disk.
@@ -37,7 +37,7 @@ pub(crate) struct Keeper {
     allows_tls12: bool,
 }
 
-impl Keeper {
+impl Renewer {
     /// Puts the certificate and the tokens to use.
     pub(crate) async fn new(
         host: Settled,
@@ -46,26 +46,26 @@ impl Keeper {
         node: &Handle,
     ) -> Result<Self, String> {
         let Settled {
-            papers,
-            grant,
-            bulletin,
+            host_file,
+            credentials,
+            token_list,
             ..
         } = host;
         let stored = (
-            watch::Sender::new(grant.standing.step),
-            watch::Sender::new(papers.is_listed),
+            watch::Sender::new(credentials.standing.step),
+            watch::Sender::new(host_file.is_listed),
         );
-        app.use_issued_tls(papers.tls(&grant, config.http.allow_tls12)?);
+        app.use_issued_tls(host_file.tls(&credentials, config.http.allow_tls12)?);
         let enrolment = Enrolment {
-            ca: grant.ca,
-            secrets: grant.secrets,
+            ca: credentials.ca,
+            secrets: credentials.secrets,
             certificate_life: config.http.certificate_life,
-            has_saved_secrets: papers.has_saved_secrets,
+            has_saved_secrets: host_file.has_saved_secrets,
             step: stored.0.subscribe(),
             is_listed: stored.1.subscribe(),
         };
-        app.enrol(enrolment, &papers.local_token());
-        app.recall_tokens(bulletin).await;
+        app.enrol(enrolment, &host_file.local_token());
+        app.recall_tokens(token_list).await;
         let url = config.http.advertise_client_url.as_deref();
         let advertised: Option<String> = url.and_then(|it| {
             Some(
@@ -82,7 +82,7 @@ impl Keeper {
             ip,
             tls_names,
             ..
-        } = &grant.standing.host;
+        } = &credentials.standing.host;
         if let Some(name) = &advertised
             && !is_manager
             && config.http.tls_cert.is_none()
@@ -99,12 +99,12 @@ impl Keeper {
         Ok(Self {
             app: app.clone(),
             node: node.clone(),
-            papers: watch::Sender::new(papers),
+            host_file: watch::Sender::new(host_file),
             stored,
             unstored: watch::Sender::default(),
             urls: config
                 .http
-                .ticket()
+                .join_token()
                 .iter()
                 .flat_map(|it| it.addresses.clone())
                 .collect(),
@@ -117,7 +117,7 @@ impl Keeper {
     }
 
     pub(crate) fn pin(&self) -> Vec<u8> {
-        self.papers.borrow().pin.clone()
+        self.host_file.borrow().pin.clone()
     }
 
     /// Returns the reason if the host is expelled, or `None` when the node has stopped.
@@ -125,7 +125,7 @@ impl Keeper {
         self,
         ports: watch::Receiver<(SocketAddr, SocketAddr)>,
     ) -> Option<String> {
-        let changes = self.papers.subscribe();
+        let changes = self.host_file.subscribe();
         tokio::select! {
             expelled = self.renew_always(ports) => expelled,
             _ = self.store_always(changes) => None,
@@ -136,7 +136,7 @@ impl Keeper {
         &self,
         ports: watch::Receiver<(SocketAddr, SocketAddr)>,
     ) -> Option<String> {
-        let (consistent, mut bulletins) = (self.node.consistent(), self.app.bulletins());
+        let (consistent, mut token_lists) = (self.node.consistent(), self.app.token_lists());
         let (began, mut renewal) = (
             Instant::now(),
             Renewal::new(getrandom::u64().unwrap_or_default()),
@@ -153,21 +153,24 @@ impl Keeper {
                 tls_names: self.tls_names.clone(),
                 ..Host::default()
             };
-            let bulletin = bulletins.borrow_and_update().clone().unwrap_or_default();
-            self.note_managers(&bulletin.managers);
-            let (leader, grant) = (consistent.leader(Duration::ZERO).await.ok(), self.grant());
+            let token_list = token_lists.borrow_and_update().clone().unwrap_or_default();
+            self.note_managers(&token_list.managers);
+            let (leader, credentials) = (
+                consistent.leader(Duration::ZERO).await.ok(),
+                self.credentials(),
+            );
             let sight = Sight {
                 now: began.elapsed(),
                 cluster: leader
                     .and(consistent.header().await)
                     .map(|it| it.cluster_id),
-                announced: bulletin.step,
-                step: grant.standing.step,
+                announced: token_list.step,
+                step: credentials.standing.step,
                 hears_manager: leader.is_none()
                     && this.role == Role::Worker
                     && self.hears_manager().await,
                 has_moved: said != told,
-                life: Duration::from_millis(grant.life_ms),
+                life: Duration::from_millis(credentials.life_ms),
             };
             if this.state != MemberState::Left && renewal.is_due(&sight) {
                 told = said.clone();
@@ -177,7 +180,7 @@ impl Keeper {
                     port.ip()
                 };
                 let outcome = match self.ask(said, source).await {
-                    Ok(new) => self.take(new, &grant, leader.is_some()).await,
+                    Ok(new) => self.take(new, &credentials, leader.is_some()).await,
                     Err(errors) if errors.iter().any(|it| it.is(Code::Expelled)) => {
                         return Some(managers::explain(&errors));
                     }
@@ -203,7 +206,7 @@ impl Keeper {
             tokio::select! {
                 () = sleep(LOOK_EVERY) => {}
                 () = consistent.other_leader(leader) => {}
-                _ = bulletins.changed() => {}
+                _ = token_lists.changed() => {}
             }
         }
     }
@@ -215,31 +218,39 @@ impl Keeper {
             .any(|it| it.role == Role::Manager && it.state == MemberState::Alive)
     }
 
-    fn grant(&self) -> Grant {
-        self.papers.borrow().grant.clone().unwrap_or_default()
+    fn credentials(&self) -> Credentials {
+        self.host_file
+            .borrow()
+            .credentials
+            .clone()
+            .unwrap_or_default()
     }
 
     fn note_managers(&self, managers: &[Host]) {
-        if !managers.is_empty() && self.papers.borrow().managers != managers {
-            self.papers.send_modify(|it| it.managers = managers.into());
+        if !managers.is_empty() && self.host_file.borrow().managers != managers {
+            self.host_file
+                .send_modify(|it| it.managers = managers.into());
         }
     }
 
-    async fn ask(&self, said: Host, source: IpAddr) -> Result<Grant, Vec<Error>> {
-        let (mut papers, me) = (self.papers.borrow().clone(), self.grant().standing.host);
-        let knock = papers
-            .knock(said)
+    async fn ask(&self, said: Host, source: IpAddr) -> Result<Credentials, Vec<Error>> {
+        let (mut host_file, me) = (
+            self.host_file.borrow().clone(),
+            self.credentials().standing.host,
+        );
+        let join_request = host_file
+            .join_request(said)
             .map_err(|why| vec![Error::BadCertificate(why)])?;
         let mut own = None;
         if me.is_manager {
             match self
                 .app
-                .knock(knock.clone())
+                .join_request(join_request.clone())
                 .await
                 .map_err(|it| vec![Error::Problem(it)])?
             {
-                grant if grant.bulletin.is_some() => return Ok(grant),
-                grant => own = Some(grant),
+                credentials if credentials.token_list.is_some() => return Ok(credentials),
+                credentials => own = Some(credentials),
             }
         }
         let members = self.node.members().await.unwrap_or_default();
@@ -251,13 +262,13 @@ impl Keeper {
             })
         };
         // Each host has an order of its own, which spreads the work.
-        papers.managers.sort_by_cached_key(|it| {
+        host_file.managers.sort_by_cached_key(|it| {
             (
                 !is_alive(it),
                 *blake3::hash([&*me.id, &it.id].concat().as_bytes()).as_bytes(),
             )
         });
-        let others = papers
+        let others = host_file
             .managers
             .iter()
             .filter(|it| it.id != me.id)
@@ -271,18 +282,26 @@ impl Keeper {
                 urls.push(url);
             }
         }
-        match (managers::ask(&urls, &papers.pin, source, &knock).await, own) {
+        match (
+            managers::ask(&urls, &host_file.pin, source, &join_request).await,
+            own,
+        ) {
             (Err(errors), Some(own)) if !errors.iter().any(managers::is_final) => Ok(own),
             (theirs, _) => theirs,
         }
     }
 
     /// Returns whether a leader has confirmed the grant.
-    async fn take(&self, mut new: Grant, old: &Grant, is_led: bool) -> Result<bool, String> {
-        let (bulletin, papers) = (new.bulletin.take(), self.papers.borrow().clone());
+    async fn take(
+        &self,
+        mut new: Credentials,
+        old: &Credentials,
+        is_led: bool,
+    ) -> Result<bool, String> {
+        let (token_list, host_file) = (new.token_list.take(), self.host_file.borrow().clone());
         self.app
-            .use_issued_tls(papers.tls(&new, self.allows_tls12)?);
-        if new.standing.step < old.standing.step || !papers.is_listed && bulletin.is_none() {
+            .use_issued_tls(host_file.tls(&new, self.allows_tls12)?);
+        if new.standing.step < old.standing.step || !host_file.is_listed && token_list.is_none() {
             return Ok(false);
         }
         let keys = keyring(&new.keys)?;
@@ -294,12 +313,12 @@ impl Keeper {
                 .await
                 .map_err(|error| error.to_string())?;
         }
-        self.papers
-            .send_modify(|it| (it.grant, it.is_listed) = (Some(new), true));
-        if !is_led && (are_new || bulletin.is_some()) {
-            let managers = bulletin
+        self.host_file
+            .send_modify(|it| (it.credentials, it.is_listed) = (Some(new), true));
+        if !is_led && (are_new || token_list.is_some()) {
+            let managers = token_list
                 .as_ref()
-                .map_or(&papers.managers, |it| &it.managers);
+                .map_or(&host_file.managers, |it| &it.managers);
             self.node
                 .contact(
                     "managers",
@@ -307,11 +326,11 @@ impl Keeper {
                 )
                 .await;
         }
-        Ok(bulletin.is_some())
+        Ok(token_list.is_some())
     }
 
     /// Apart from the renewal, so that a bad disk does not cost the node its place in the cluster.
-    async fn store_always(&self, mut changes: watch::Receiver<Papers>) -> Option<()> {
+    async fn store_always(&self, mut changes: watch::Receiver<HostFile>) -> Option<()> {
         loop {
             let pause = if self.unstored.borrow().is_some() {
                 LOOK_EVERY
@@ -319,12 +338,15 @@ impl Keeper {
                 Duration::MAX
             };
             _ = timeout(pause, changes.changed()).await;
-            let (papers, files) = (
+            let (host_file, files) = (
                 changes.borrow_and_update().clone(),
                 self.node.small_files()?,
             );
-            let (step, is_listed) = (papers.grant.as_ref()?.standing.step, papers.is_listed);
-            let written = spawn_blocking(move || papers.write(&files)).await.ok()?;
+            let (step, is_listed) = (
+                host_file.credentials.as_ref()?.standing.step,
+                host_file.is_listed,
+            );
+            let written = spawn_blocking(move || host_file.write(&files)).await.ok()?;
             if written.is_ok() {
                 self.stored.0.send_replace(step);
                 self.stored.1.send_replace(is_listed);

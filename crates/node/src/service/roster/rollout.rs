@@ -1,4 +1,4 @@
-//! Herald: the leader tells each member of a new bulletin, and carries a rotation through.
+//! Rollout: the leader tells each member of a new token list, and carries a rotation through.
 //!
 //! It sends only the edition. The member fetches the rest from a proven manager, and answers when
 //! that is in use and on its disk. So one query spreads a change and shows who lags, and a quiet
@@ -23,7 +23,7 @@ use crate::consistent::Place;
 use crate::handle::Handle;
 use crate::query::NoAnswer;
 
-/// Its payload is the edition of the bulletin.
+/// Its payload is the edition of the token list.
 pub const QUERY: &str = "dui/bulletin";
 const QUERY_TIME: Duration = Duration::from_secs(5);
 /// Each query needs a connection.
@@ -42,7 +42,7 @@ const CONTACTS_MAX: usize = 64;
 type Process = (NodeId, RunId);
 
 /// Runs on a manager until the node stops.
-pub(crate) async fn herald(node: Handle, me: NodeId) {
+pub(crate) async fn roll_out(node: Handle, me: NodeId) {
     let replica = &node.managers.replica;
     let terms = async {
         loop {
@@ -112,7 +112,7 @@ async fn look(node: &Handle, round: &mut Option<Round>) -> Option<Duration> {
         if rotation.is_due(round.began.elapsed(), behind) {
             _ = node
                 .service()
-                .roster(Some(Edit::Advance(rotation.step)), Wish::Bulletin)
+                .roster(Some(Edit::Advance(rotation.step)), Wish::TokenList)
                 .await;
         }
     }
@@ -122,7 +122,7 @@ async fn look(node: &Handle, round: &mut Option<Round>) -> Option<Duration> {
 impl Round {
     fn new(roster: Arc<Roster>, began: Instant) -> Self {
         Self {
-            edition: roster.bulletin().edition(),
+            edition: roster.token_list().edition(),
             roster,
             began,
             confirmed: BTreeSet::new(),
@@ -136,7 +136,7 @@ impl Round {
         if self.roster.rotation() != roster.rotation() {
             self.began = Instant::now();
         }
-        if !Arc::ptr_eq(&self.roster, roster) && self.roster.bulletin() != roster.bulletin() {
+        if !Arc::ptr_eq(&self.roster, roster) && self.roster.token_list() != roster.token_list() {
             *self = Self::new(roster.clone(), self.began);
         }
         self.roster = roster.clone();

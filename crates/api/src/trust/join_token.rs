@@ -1,4 +1,4 @@
-//! Ticket: a secret and the way to its cluster, as one word that can be pasted.
+//! Join token: a secret and the way to its cluster, as one word that can be pasted.
 //!
 //! ```text
 //!   "dui1." · base64url( kind 1 · pin 16 · secret 20 · addresses · check 4 )
@@ -29,7 +29,7 @@ pub enum Kind {
 
 /// The argument of `dui join` or of `dui context add`. Managers do not believe its `kind`.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Ticket {
+pub struct JoinToken {
     pub kind: Kind,
     /// The [`digest`] of the CA's certificate. `None` if the operator keeps the certificates.
     pub pin: Option<[u8; 16]>,
@@ -38,9 +38,9 @@ pub struct Ticket {
     pub addresses: Vec<String>,
 }
 
-/// Why a text is no ticket. It quotes nothing, because most of the secret may be there.
+/// Why a text is no join token. It quotes nothing, because most of the secret may be there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadTicket {
+pub enum BadJoinToken {
     #[error("the token must begin with \"{START}\"")]
     Foreign,
     #[error("the token is cut off or mistyped")]
@@ -49,7 +49,7 @@ pub enum BadTicket {
     Newer,
 }
 
-impl Ticket {
+impl JoinToken {
     pub fn text(&self) -> String {
         let mut bytes = vec![self.kind as u8];
         bytes.extend(self.pin.unwrap_or_default());
@@ -114,32 +114,32 @@ impl Ticket {
     }
 }
 
-impl FromStr for Ticket {
-    type Err = BadTicket;
+impl FromStr for JoinToken {
+    type Err = BadJoinToken;
 
     /// Ignores white space, because mail and terminals break long lines.
-    fn from_str(text: &str) -> Result<Self, BadTicket> {
+    fn from_str(text: &str) -> Result<Self, BadJoinToken> {
         let text: String = text
             .chars()
             .filter(|it| !it.is_whitespace())
             .take(CHARS_MAX)
             .collect();
         let digits = text.strip_prefix(START).ok_or(match text.as_bytes() {
-            [b'd', b'u', b'i', b'2'..=b'9', b'.', ..] => BadTicket::Newer,
-            _ => BadTicket::Foreign,
+            [b'd', b'u', b'i', b'2'..=b'9', b'.', ..] => BadJoinToken::Newer,
+            _ => BadJoinToken::Foreign,
         })?;
         let bytes = URL_SAFE_NO_PAD.decode(digits).unwrap_or_default();
         let parts = bytes.split_last_chunk::<CHECK_BYTES>();
         let whole = parts.filter(|(body, check)| digest(body).starts_with(*check));
         let (kind, rest) = whole
             .and_then(|it| it.0.split_first())
-            .ok_or(BadTicket::Damaged)?;
+            .ok_or(BadJoinToken::Damaged)?;
         let kind = [Kind::Worker, Kind::Manager, Kind::Client].get(usize::from(*kind));
-        Self::read(*kind.ok_or(BadTicket::Newer)?, rest).ok_or(BadTicket::Damaged)
+        Self::read(*kind.ok_or(BadJoinToken::Newer)?, rest).ok_or(BadJoinToken::Damaged)
     }
 }
 
-impl fmt::Debug for Ticket {
+impl fmt::Debug for JoinToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Ticket")
             .field(&self.kind)
@@ -152,9 +152,9 @@ impl fmt::Debug for Ticket {
 mod tests {
     use super::*;
 
-    fn ticket(addresses: &[&str]) -> Ticket {
+    fn join_token(addresses: &[&str]) -> JoinToken {
         let addresses = addresses.iter().map(|it| (*it).into()).collect();
-        Ticket {
+        JoinToken {
             kind: Kind::Manager,
             pin: Some([7; 16]),
             secret: [9; 20],
@@ -164,30 +164,30 @@ mod tests {
 
     #[test]
     fn a_ticket_fits_on_a_line_and_survives_a_mail() {
-        assert!(format!("dui join {}", ticket(&["https://10.0.0.7:7777"]).text()).len() < 80);
-        let ticket = ticket(&[
+        assert!(format!("dui join {}", join_token(&["https://10.0.0.7:7777"]).text()).len() < 80);
+        let join_token = join_token(&[
             "https://10.0.0.7:7777",
             "https://[fd00::7]:1",
             "http://db.example:80",
         ]);
-        let text = ticket.text();
+        let text = join_token.text();
         assert_eq!(
             format!(" {}\r\n {}\n", &text[..40], &text[40..]).parse(),
-            Ok(ticket)
+            Ok(join_token)
         );
     }
 
     #[test]
     fn each_cut_and_each_wrong_character_is_noticed() {
-        let text = ticket(&["https://10.0.0.7:7777", "https://10.0.0.8:7777"]).text();
+        let text = join_token(&["https://10.0.0.7:7777", "https://10.0.0.8:7777"]).text();
         for at in START.len()..text.len() {
-            assert_eq!(text[..at].parse::<Ticket>(), Err(BadTicket::Damaged));
+            assert_eq!(text[..at].parse::<JoinToken>(), Err(BadJoinToken::Damaged));
             for wrong in ('!'..='~').filter(|it| !text[at..].starts_with(*it)) {
                 let typed = format!("{}{wrong}{}", &text[..at], &text[at + 1..]);
-                assert_eq!(typed.parse::<Ticket>(), Err(BadTicket::Damaged));
+                assert_eq!(typed.parse::<JoinToken>(), Err(BadJoinToken::Damaged));
             }
         }
-        assert_eq!("10.0.0.7".parse::<Ticket>(), Err(BadTicket::Foreign));
-        assert_eq!("dui2.abc".parse::<Ticket>(), Err(BadTicket::Newer));
+        assert_eq!("10.0.0.7".parse::<JoinToken>(), Err(BadJoinToken::Foreign));
+        assert_eq!("dui2.abc".parse::<JoinToken>(), Err(BadJoinToken::Newer));
     }
 }

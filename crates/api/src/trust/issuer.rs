@@ -1,4 +1,4 @@
-//! Door: a manager gives a host its keys and its certificate.
+//! Issuer: a manager gives a host its keys and its certificate.
 //!
 //! The route needs neither a token nor the cluster key, so a node that has missed a rotation can
 //! use it. Without a leader, a known host still gets what this manager has: managers with different
@@ -14,8 +14,8 @@ use dui_node::core::{NodeId, NodeName};
 use dui_node::service::roster::{Answer, Wish};
 use prost::Message;
 
-use super::authority::tls_name;
-use super::messages::{Grant, Knock};
+use super::ca::tls_name;
+use super::messages::{Credentials, JoinRequest};
 use super::secrets::{Secrets, id_of};
 use super::state::Enrolment;
 use crate::access::sender::peer;
@@ -25,7 +25,7 @@ use crate::exchange::body::Body;
 use crate::exchange::in_flight::InFlight;
 use crate::exchange::refusal::Refusal;
 
-const KNOCK_BYTES_MAX: usize = 8 << 10;
+const REQUEST_BYTES_MAX: usize = 8 << 10;
 /// The size of a public key of P-256.
 const KEY_BYTES: usize = 65;
 const LEADER_MAX: Duration = Duration::from_secs(3);
@@ -33,11 +33,11 @@ const LEADER_MAX: Duration = Duration::from_secs(3);
 pub(crate) async fn join(State(app): State<App>, request: Request) -> Result<Vec<u8>, Refusal> {
     let from = peer(&request);
     if let Some(in_flight) = InFlight::of(request.extensions()) {
-        in_flight.limit_body(KNOCK_BYTES_MAX);
+        in_flight.limit_body(REQUEST_BYTES_MAX);
     }
     let Body(body) = Body::from_request(request, &()).await?;
-    let knock = Knock::decode(&body[..]).map_err(|_| malformed())?;
-    let granted = app.grant(knock, from).await;
+    let join_request = JoinRequest::decode(&body[..]).map_err(|_| malformed())?;
+    let granted = app.credentials(join_request, from).await;
     Ok(granted
         .inspect_err(|it| app.failures().note(it, from))?
         .encode_to_vec())
@@ -46,8 +46,11 @@ pub(crate) async fn join(State(app): State<App>, request: Request) -> Result<Vec
 impl App {
     /// A manager knocks at its own door.
     #[doc(hidden)]
-    pub async fn knock(&self, knock: Knock) -> Result<Grant, Box<Problem>> {
-        self.grant(knock, None)
+    pub async fn join_request(
+        &self,
+        join_request: JoinRequest,
+    ) -> Result<Credentials, Box<Problem>> {
+        self.credentials(join_request, None)
             .await
             .map_err(|it| it.into_problem().into())
     }
@@ -67,11 +70,19 @@ impl App {
         ))
     }
 
-    async fn grant(&self, knock: Knock, from: Option<IpAddr>) -> Result<Grant, Refusal> {
+    async fn credentials(
+        &self,
+        join_request: JoinRequest,
+        from: Option<IpAddr>,
+    ) -> Result<Credentials, Refusal> {
         let (enrolment, secrets) = self.secrets()?;
-        let visit = verified(secrets, &knock, from)?;
+        let visit = verified(secrets, &join_request, from)?;
         let cluster = ask(self.handle().this()).await?.cluster.to_string();
-        if knock.cluster.as_ref().is_some_and(|it| *it != cluster) {
+        if join_request
+            .cluster
+            .as_ref()
+            .is_some_and(|it| *it != cluster)
+        {
             return Err(Refusal::new(
                 Code::BadInvitation,
                 format!("the invitation is for the cluster '{cluster}': leave out --cluster"),
@@ -82,22 +93,22 @@ impl App {
         let service = self.handle().service().with_timeout(LEADER_MAX);
         let answer = match self.handle().consistent().leader(Duration::ZERO).await {
             Err(why) if sealed.is_some() => Err(why.into()),
-            _ => service.roster(Some(edit.clone()), Wish::Bulletin).await,
+            _ => service.roster(Some(edit.clone()), Wish::TokenList).await,
         };
-        let (standing, bulletin) = match answer {
+        let (standing, token_list) = match answer {
             Ok(answer) => {
                 let Answer {
                     standing,
-                    mut bulletin,
+                    mut token_list,
                     ..
                 } = accepted(answer)?;
                 // A running node has them, and they could keep a new key from passing a slow link.
-                bulletin.tokens.retain(|_| sealed.is_none());
+                token_list.tokens.retain(|_| sealed.is_none());
                 (
                     standing.ok_or_else(|| {
                         Refusal::new(Code::NotDone, "the roster has just changed: try again")
                     })?,
-                    Some(bulletin),
+                    Some(token_list),
                 )
             }
             Err(why) => {
@@ -112,7 +123,7 @@ impl App {
                 (standing, None)
             }
         };
-        if knock.seal.is_empty() {
+        if join_request.seal.is_empty() {
             let Host {
                 name,
                 id,
@@ -126,24 +137,30 @@ impl App {
             );
         }
 
-        let grant = secrets.grant(
+        let credentials = secrets.credentials(
             cluster,
             standing,
-            &knock.tls_key,
+            &join_request.tls_key,
             enrolment.certificate_life,
         );
-        Ok(Grant {
-            bulletin,
-            ..grant.map_err(|why| Refusal::new(Code::Internal, why))?
+        Ok(Credentials {
+            token_list,
+            ..credentials.map_err(|why| Refusal::new(Code::Internal, why))?
         })
     }
 }
 
 /// Keeps of a request only what this manager can vouch for.
-fn verified(secrets: &Secrets, knock: &Knock, from: Option<IpAddr>) -> Result<Visit, Refusal> {
-    let (id, said) = (id_of(&knock.secret), &knock.host);
-    let standing = secrets.unseal(&knock.seal).filter(|it| it.host.id == id);
-    let invitation = secrets.invitation_id(&knock.invitation);
+fn verified(
+    secrets: &Secrets,
+    join_request: &JoinRequest,
+    from: Option<IpAddr>,
+) -> Result<Visit, Refusal> {
+    let (id, said) = (id_of(&join_request.secret), &join_request.host);
+    let standing = secrets
+        .unseal(&join_request.seal)
+        .filter(|it| it.host.id == id);
+    let invitation = secrets.invitation_id(&join_request.invitation);
     if standing.is_none() && invitation.is_none() {
         let detail = "this cluster has not made the invitation: run \"dui invite\" on a manager for a new line";
         return Err(Refusal::new(Code::BadInvitation, detail));
@@ -159,7 +176,7 @@ fn verified(secrets: &Secrets, knock: &Knock, from: Option<IpAddr>) -> Result<Vi
         .name
         .parse::<NodeName>()
         .ok()
-        .filter(|_| knock.tls_key.len() == KEY_BYTES);
+        .filter(|_| join_request.tls_key.len() == KEY_BYTES);
     let (ip, name): (IpAddr, _) = ip.zip(name).ok_or_else(malformed)?;
     Ok(Visit {
         authority: id_of(secrets.ca()),
@@ -181,8 +198,8 @@ fn verified(secrets: &Secrets, knock: &Knock, from: Option<IpAddr>) -> Result<Vi
             ..said.clone()
         },
         standing,
-        may_rename: knock.may_rename,
-        has_restored: knock.has_restored,
+        may_rename: join_request.may_rename,
+        has_restored: join_request.has_restored,
     })
 }
 

@@ -7,7 +7,7 @@ use std::path::Path;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use dui_api::Tls;
-use dui_api::trust::{Grant, Knock, TlsKey, digest, id_of, pem, random};
+use dui_api::trust::{Credentials, JoinRequest, TlsKey, digest, id_of, pem, random};
 use dui_node::core::Keyring;
 use dui_node::core::keyring::Key;
 use dui_node::kv::roster::Host;
@@ -24,7 +24,7 @@ const SECRETS_START: &str = "dui-secrets1.";
 
 #[derive(Clone, PartialEq, Eq, Message)]
 #[prost(skip_debug)]
-pub(super) struct Papers {
+pub(super) struct HostFile {
     /// Identifies the host to the managers, also after its certificate has expired.
     #[prost(bytes = "vec", tag = "1")]
     pub(super) secret: Vec<u8>,
@@ -35,7 +35,7 @@ pub(super) struct Papers {
     pub(super) pin: Vec<u8>,
     /// `None` until a manager has answered.
     #[prost(message, optional, tag = "4")]
-    pub(super) grant: Option<Grant>,
+    pub(super) credentials: Option<Credentials>,
     #[prost(message, repeated, tag = "5")]
     pub(super) managers: Vec<Host>,
     /// Whether the host has ever been in the roster.
@@ -67,7 +67,7 @@ pub(super) struct Chosen {
     pub(super) health_port: Option<u32>,
 }
 
-impl Papers {
+impl HostFile {
     pub(super) fn new(pin: [u8; 16]) -> Result<Self, String> {
         Ok(Self {
             secret: random()?.into(),
@@ -95,8 +95,8 @@ impl Papers {
         limited(file, BYTES_MAX)
             .read_to_end(&mut bytes)
             .map_err(failed)?;
-        let papers = bytes.strip_prefix(MAGIC).and_then(verified);
-        papers.map(Some).ok_or_else(|| {
+        let host_file = bytes.strip_prefix(MAGIC).and_then(verified);
+        host_file.map(Some).ok_or_else(|| {
             format!(
                 "{place} is damaged, or of a newer dui: put back a copy of this file, however \
                  old, or join again with an empty data directory"
@@ -109,14 +109,18 @@ impl Papers {
         files.replace(PAPERS, [MAGIC, &with_check(self)].concat())
     }
 
-    pub(super) fn knock(&self, host: Host) -> Result<Knock, String> {
-        Ok(Knock {
+    pub(super) fn join_request(&self, host: Host) -> Result<JoinRequest, String> {
+        Ok(JoinRequest {
             secret: self.secret.clone(),
-            seal: self.grant.iter().flat_map(|it| it.seal.clone()).collect(),
+            seal: self
+                .credentials
+                .iter()
+                .flat_map(|it| it.seal.clone())
+                .collect(),
             tls_key: TlsKey::read(&self.tls_key)?.public(),
             has_restored: self.restores && !self.is_listed,
             host,
-            ..Knock::default()
+            ..JoinRequest::default()
         })
     }
 
@@ -128,9 +132,10 @@ impl Papers {
         )
     }
 
-    pub(super) fn tls(&self, grant: &Grant, allows_tls12: bool) -> Result<Tls, String> {
+    pub(super) fn tls(&self, credentials: &Credentials, allows_tls12: bool) -> Result<Tls, String> {
         // The CA comes along for those who know only its digest.
-        let chain = pem("CERTIFICATE", &grant.certificate) + &pem("CERTIFICATE", &grant.ca);
+        let chain =
+            pem("CERTIFICATE", &credentials.certificate) + &pem("CERTIFICATE", &credentials.ca);
         Tls::issued(
             chain.as_bytes(),
             pem("PRIVATE KEY", &self.tls_key).as_bytes(),
@@ -147,25 +152,25 @@ pub(super) fn keyring(keys: &[Vec<u8>]) -> Result<Keyring, String> {
 
 /// Whether `dui init --restore` has not finished in this data directory.
 pub fn awaits_backup(dir: &Path) -> bool {
-    matches!(Papers::read(dir), Ok(Some(papers)) if !papers.is_listed)
+    matches!(HostFile::read(dir), Ok(Some(host_file)) if !host_file.is_listed)
 }
 
 /// The text of a file with the secrets in a manager's data directory.
 pub fn saved_secrets(dir: &Path) -> Result<String, String> {
-    let grant = Papers::read(dir)?
-        .and_then(|it| it.grant)
+    let credentials = HostFile::read(dir)?
+        .and_then(|it| it.credentials)
         .filter(|it| it.secrets.is_some());
-    let Grant {
+    let Credentials {
         cluster,
         standing,
         secrets,
         ..
-    } = grant.ok_or("only managers have the secrets: run this on the host of one")?;
-    let digits = STANDARD.encode(with_check(&Grant {
+    } = credentials.ok_or("only managers have the secrets: run this on the host of one")?;
+    let digits = STANDARD.encode(with_check(&Credentials {
         cluster,
         standing,
         secrets,
-        ..Grant::default()
+        ..Credentials::default()
     }));
     Ok(format!(
         "# For \"dui init --restore BACKUP --secrets FILE\". Whoever reads this owns the cluster.\n{SECRETS_START}{digits}\n"
@@ -173,7 +178,7 @@ pub fn saved_secrets(dir: &Path) -> Result<String, String> {
 }
 
 /// The inverse of [`saved_secrets`].
-pub(super) fn read_secrets(path: &Path) -> Result<Grant, String> {
+pub(super) fn read_secrets(path: &Path) -> Result<Credentials, String> {
     let place = path.display();
     let text = File::open(path).and_then(|it| text_file::read(it, BYTES_MAX));
     let text =
@@ -182,10 +187,11 @@ pub(super) fn read_secrets(path: &Path) -> Result<Grant, String> {
         .split(['\n', '\r'])
         .filter(|it| !it.trim_start().starts_with('#'));
     let word: String = lines.flat_map(str::split_whitespace).collect();
-    let grant = word
+    let credentials = word
         .strip_prefix(SECRETS_START)
         .and_then(|it| verified(&STANDARD.decode(it).ok()?));
-    grant.ok_or_else(|| format!("{place} is damaged, or is no file of \"dui backup --secrets\""))
+    credentials
+        .ok_or_else(|| format!("{place} is damaged, or is no file of \"dui backup --secrets\""))
 }
 
 fn with_check(message: &impl Message) -> Vec<u8> {
