@@ -4,7 +4,7 @@
 
 #![no_main]
 
-use dui_api::trust::JoinToken;
+use dui_trust::join_token::JoinToken;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {

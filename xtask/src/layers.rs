@@ -18,13 +18,21 @@ const CRATES: &[(&str, &[&str])] = &[
     ("dui-disk", &[]),
     ("dui-kv", &[]),
     ("dui-managers", &["dui-core", "dui-kv"]),
+    ("dui-trust", &["dui-core", "dui-kv", "dui-sim"]),
     (
         "dui-raft",
         &["dui-core", "dui-kv", "dui-managers", "dui-disk"],
     ),
     (
         "dui-node",
-        &["dui-core", "dui-kv", "dui-managers", "dui-raft", "dui-disk"],
+        &[
+            "dui-core",
+            "dui-kv",
+            "dui-managers",
+            "dui-raft",
+            "dui-disk",
+            "dui-trust",
+        ],
     ),
     ("dui-sim", &["dui-core", "dui-kv", "dui-managers"]),
     (
@@ -50,11 +58,18 @@ const CRATES: &[(&str, &[&str])] = &[
             "dui-node",
             "dui-client",
             "dui-kv",
+            "dui-trust",
         ],
     ),
     (
         "dui",
-        &["dui-api", "dui-services", "dui-node", "dui-client"],
+        &[
+            "dui-api",
+            "dui-services",
+            "dui-node",
+            "dui-client",
+            "dui-trust",
+        ],
     ),
     (
         "dui-cli",
@@ -66,6 +81,7 @@ const CRATES: &[(&str, &[&str])] = &[
             "dui-node",
             "dui-client",
             "dui-sim",
+            "dui-trust",
         ],
     ),
     ("xtask", &[]),

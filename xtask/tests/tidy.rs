@@ -16,7 +16,7 @@ const PURE: &[&str] = &[
 ];
 /// Crates that must be pure, but whose tests are exempt. One of these tests reads a clock
 /// to print its own duration.
-const PURE_BUT_TESTS: &[&str] = &["crates/managers/src/"];
+const PURE_BUT_TESTS: &[&str] = &["crates/managers/src/", "crates/trust/src/"];
 /// The main file of the `dui-sim` command. It is allowed to read a clock, because it prints how
 /// long a run took.
 const SIM_PROGRAM: &str = "crates/sim/src/main.rs";

@@ -294,7 +294,7 @@ impl App {
     /// Requires tokens, of which `local_token` is for the commands on this host.
     #[doc(hidden)]
     pub fn enrol(&self, enrolment: Enrolment, local_token: &str) {
-        let token = Token::local(local_token, enrolment.secrets.is_some());
+        let token = Token::local(local_token, enrolment.issuer.is_some());
         _ = self.0.trust.enrolment.set(enrolment);
         self.change_tokens(|it| it.local_token = Some(token.into()));
     }

@@ -92,7 +92,7 @@ async fn start(args: RunArgs) -> Result<Option<(Server, Option<String>)>, Failur
         on_name: name_node,
     });
     let server = Server::start(config.waiting(tell_awaited)).await;
-    let mut server = server.map_err(|error| refused(&loaded.settings, error.to_string()))?;
+    let mut server = server.map_err(|error| not_started(&loaded.settings, &error))?;
     let set_level = move |level| log.set_level(level);
     settings::follow(&mut server, args.start.config, loaded, load, set_level);
     Ok(Some((server, command)))
@@ -109,7 +109,7 @@ async fn warn_of_host_node(config: Config) -> Result<(), Failure> {
     Ok(())
 }
 
-fn tell_awaited(reason: &str) {
+pub(crate) fn tell_awaited(reason: &str) {
     tracing::warn!(
         target: ALWAYS, event = "address_awaited", reason,
         remedy = "the node starts when the network is there; if it never will be, stop the node, and pass another --bind or --dns-bind",
@@ -176,6 +176,15 @@ async fn read<T: Send + 'static>(
     match tokio::task::spawn_blocking(read).await {
         Ok(read) => read.map_err(Failure::config),
         Err(error) => Err(Failure::failed(format!("cannot read settings: {error}"))),
+    }
+}
+
+/// A supervisor does not start a node again after [`CONFIG`], so a cause that can pass has another code.
+pub(crate) fn not_started(settings: &Settings, error: &Error) -> Failure {
+    let failure = refused(settings, error.to_string());
+    match error {
+        Error::Unconfirmed(_) => Failure::no_answer(failure.text),
+        _ => failure,
     }
 }
 

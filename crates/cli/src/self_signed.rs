@@ -129,7 +129,7 @@ fn params(name: &str, hosts: Vec<String>) -> Result<CertificateParams, rcgen::Er
 }
 
 fn pem(kind: &str, der: &[u8]) -> Zeroizing<String> {
-    dui_api::trust::pem(kind, der).into()
+    dui_trust::certificate::pem(kind, der).into()
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ pub enum Error {
     /// The request has changed nothing.
     #[error("{0}")]
     Refused(String),
-    /// A write or a leave was not confirmed in time. It may still take effect.
+    /// A write, a join or a leave was not confirmed in time. It may still take effect.
     #[error("{0}")]
     Unconfirmed(String),
     /// The node no longer runs.
@@ -26,5 +26,23 @@ impl Error {
             HandleError::Stopped => Self::Stopped,
             other => Self::Refused(other.to_string()),
         }
+    }
+}
+
+/// Why a start has failed. A plain text is about the settings.
+#[derive(Debug)]
+pub(crate) struct NotStarted(pub(crate) Error);
+
+#[cfg(feature = "http")]
+impl NotStarted {
+    /// The same start may succeed later.
+    pub(crate) fn unanswered(why: String) -> Self {
+        Self(Error::Unconfirmed(why))
+    }
+}
+
+impl From<String> for NotStarted {
+    fn from(why: String) -> Self {
+        Self(Error::Config(why))
     }
 }

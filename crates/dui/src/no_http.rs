@@ -8,6 +8,7 @@ use dui_node::{Handle, HostIp, Location, Node};
 use dui_services::Services;
 
 use crate::config::Config;
+use crate::error::NotStarted;
 use crate::reload::Reloader;
 
 /// Keys come by HTTP, so no host is enrolled.
@@ -29,7 +30,7 @@ impl Host {
         }
     }
 
-    pub(crate) async fn settle(self, _: &mut Config, _: &Location) -> Result<Settled, String> {
+    pub(crate) async fn settle(self, _: &mut Config, _: &Location) -> Result<Settled, NotStarted> {
         match self {}
     }
 }

@@ -15,7 +15,7 @@ use tracing::field::display;
 use crate::address::locate;
 use crate::backup::schedule::Schedule;
 use crate::config::Config;
-use crate::error::Error;
+use crate::error::{Error, NotStarted};
 use crate::reload::Reloader;
 use crate::rotation::Rotation;
 use crate::server::{LAST_WRITE, Server};
@@ -29,26 +29,31 @@ impl Server {
     /// every setting in force. The node may know no other yet: see [`Self::ready`].
     ///
     /// # Errors
-    /// [`Error::Config`]. No part of the node runs then.
+    /// [`Error::Config`], or [`Error::Unconfirmed`] if no manager has admitted a new host in time. No
+    /// part of the node runs then.
     pub async fn start(config: Config) -> Result<Self, Error> {
-        boxed(config).await.map_err(Error::Config)
+        boxed(config).await.map_err(|it| it.0)
     }
 
     /// Founds or joins a cluster, but leaves it to another process to run the node.
     #[doc(hidden)]
-    pub async fn set_up(mut config: Config) -> Result<(), String> {
-        config.check().map_err(|problems| problems.join("\n"))?;
-        if let Some(host) = http::Host::find(&mut config).await? {
-            let location = locate(&config, Keyring::default(), &ManagersKeys::default()).await?;
-            host.settle(&mut config, &location).await?;
-        }
-        Ok(())
+    pub async fn set_up(config: Config) -> Result<(), Error> {
+        set_up(config).await.map_err(|it| it.0)
     }
+}
+
+async fn set_up(mut config: Config) -> Result<(), NotStarted> {
+    config.check().map_err(|problems| problems.join("\n"))?;
+    if let Some(host) = http::Host::find(&mut config).await? {
+        let location = locate(&config, Keyring::default(), &ManagersKeys::default()).await?;
+        host.settle(&mut config, &location).await?;
+    }
+    Ok(())
 }
 
 /// A future is compiled in the crate that polls it. With the box, that is not every caller's.
 #[inline(never)]
-fn boxed(config: Config) -> BoxFuture<'static, Result<Server, String>> {
+fn boxed(config: Config) -> BoxFuture<'static, Result<Server, NotStarted>> {
     let starting = async move {
         loop {
             let mut bind = None;
@@ -64,7 +69,7 @@ fn boxed(config: Config) -> BoxFuture<'static, Result<Server, String>> {
 }
 
 /// Sets `bind` as soon as the address is chosen.
-async fn start(mut config: Config, bind: &mut Option<HostIp>) -> Result<Server, String> {
+async fn start(mut config: Config, bind: &mut Option<HostIp>) -> Result<Server, NotStarted> {
     tokio::runtime::Handle::try_current().map_err(|_| StartError::NoRuntime.to_string())?;
     config.check().map_err(|problems| problems.join("\n"))?;
     if let Some(zone) = config.zone.clone() {
@@ -116,7 +121,7 @@ async fn start(mut config: Config, bind: &mut Option<HostIp>) -> Result<Server, 
         Ok(catalog) => catalog,
         Err(problem) => {
             _ = timeout(LAST_WRITE, node.stop()).await;
-            return Err(problem);
+            return Err(problem.into());
         }
     };
     let http = http.serve(&node, &catalog.services);

@@ -1,7 +1,5 @@
 //! Rotation: tests that a running cluster can change its cluster key.
 
-mod expulsion;
-
 use dui_core::rotation::{KeyUse, MemberKeys, key_uses};
 use dui_core::{Event, KeyError, KeyFingerprint, Keyring, MemberState, NodeId, Refusal};
 use dui_sim::{Dice, Town, key, keys, ms, secs};

@@ -13,6 +13,7 @@ use dui_kv::ADOPTED_REVISION_MAX;
 use dui_kv::Level;
 use dui_node::consensus::backup::{Backup, BadBackup, Loading, is_backup};
 use dui_node::{NotDone, core};
+use dui_trust::secrets::id_of;
 use futures_util::StreamExt;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
@@ -32,7 +33,6 @@ use crate::exchange::extract::{Query, switch};
 use crate::exchange::in_flight::InFlight;
 use crate::exchange::openapi::{Always, Octets};
 use crate::exchange::refusal::Refusal;
-use crate::trust::id_of;
 
 /// The maximum size of a backup in bytes. Real backups are far smaller, because all consistent
 /// entries must fit into memory.

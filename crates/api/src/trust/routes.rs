@@ -8,16 +8,16 @@ use dui_client::{
     ApiToken, Code, Expulsion, HostList, Invitation, InvitationList, JoinedHost, NewInvitation,
     NewToken, Problem, Protection, Rollout, TokenList, parse_duration, rfc3339,
 };
-use dui_kv::roster::{self, Edit, Host, Target, TokenList};
-
+use dui_kv::roster::{self, Edit, Host, Target};
 use dui_node::service::roster::{Answer, Wish};
+use dui_trust::certificate::{pem, tls_name};
+use dui_trust::issuer;
+use dui_trust::join_token::{JoinToken, Kind};
+use dui_trust::secrets::digest;
 use serde::de::DeserializeOwned;
 
-use super::ca::{pem, tls_name};
-use super::follow::now_ms;
-use super::issuer::accepted;
-use super::join_token::{JoinToken, Kind};
-use super::secrets::{digest, random};
+use super::issuer::refusal;
+use super::system::{now, random};
 use crate::access::auth::{LOCAL, Role, Token};
 use crate::app::App;
 use crate::consistent::{unread, unwritten};
@@ -88,7 +88,7 @@ pub(crate) async fn tokens(State(app): State<App>) -> Result<Json<TokenList>, Re
     );
     list.tokens.extend(
         all.iter()
-            .filter(|it| it.is_valid(now_ms()))
+            .filter(|it| it.is_valid(now().wall_ms))
             .map(shown_token),
     );
     Ok(Json(list))
@@ -333,7 +333,8 @@ impl App {
 }
 
 async fn invitation(app: &App, new: NewInvitation) -> Result<Invitation, Refusal> {
-    let (_, secrets) = app.secrets()?;
+    let (enrolment, issuer) = app.issuer()?;
+    let secrets = &issuer.secrets;
     let kind = match new.role.as_deref() {
         None | Some("worker") => Kind::Worker,
         Some("manager") => Kind::Manager,
@@ -364,9 +365,9 @@ async fn invitation(app: &App, new: NewInvitation) -> Result<Invitation, Refusal
         ..roster::Invitation::default()
     };
     // The first manager enters itself a moment after the start, and that ends all invitations.
-    let mut is_listed = app.secrets()?.0.is_listed.clone();
+    let mut stored = enrolment.stored.clone();
     if !matches!(
-        tokio::time::timeout(Duration::from_secs(5), is_listed.wait_for(|it| *it)).await,
+        tokio::time::timeout(Duration::from_secs(5), stored.wait_for(|it| it.is_listed)).await,
         Ok(Ok(_))
     ) {
         return Err(Refusal::new(
@@ -382,8 +383,10 @@ async fn invitation(app: &App, new: NewInvitation) -> Result<Invitation, Refusal
 }
 
 async fn call(app: &App, edit: Option<Edit>, wish: Wish) -> Result<Answer, Refusal> {
-    let refusal = if edit.is_some() { unwritten } else { unread };
-    accepted(app.service().roster(edit, wish).await.map_err(refusal)?)
+    let unanswered = if edit.is_some() { unwritten } else { unread };
+    let mut answer = app.service().roster(edit, wish).await.map_err(unanswered)?;
+    let refused = answer.refused.take().map(issuer::Refusal::Roster);
+    refused.map_or(Ok(answer), |it| Err(refusal(it)))
 }
 
 fn join_token(app: &App, kind: Kind, secret: [u8; 20]) -> JoinToken {
@@ -397,7 +400,7 @@ fn join_token(app: &App, kind: Kind, secret: [u8; 20]) -> JoinToken {
 }
 
 /// Where a join token leads: to this node and other live managers, but never to an enrolled worker.
-async fn addresses(app: &App, token_list: &TokenList) -> Result<Vec<String>, Refusal> {
+async fn addresses(app: &App, token_list: &roster::TokenList) -> Result<Vec<String>, Refusal> {
     let own = own_url(app).await?;
     let Some(enrolment) = app.trust().enrolment.get() else {
         return Ok(vec![own]);
@@ -414,7 +417,7 @@ async fn addresses(app: &App, token_list: &TokenList) -> Result<Vec<String>, Ref
     let urls = managers
         .filter_map(Host::client_address)
         .map(|at| format!("https://{at}"));
-    let first = enrolment.secrets.is_some().then(|| own.clone());
+    let first = enrolment.issuer.is_some().then(|| own.clone());
     Ok(first
         .into_iter()
         .chain(urls.filter(|it| *it != own))
@@ -487,7 +490,7 @@ fn ttl_ms(text: &str) -> Result<u64, Refusal> {
 }
 
 fn entropy() -> Result<[u8; 32], Refusal> {
-    random().map_err(|why| Refusal::new(Code::Internal, why))
+    random().map_err(|why| Refusal::new(Code::Internal, why.to_string()))
 }
 
 fn bad(why: impl ToString) -> Refusal {

@@ -1,12 +1,12 @@
 //! State: the tokens and certificates of a node, which come from its files and from its cluster.
 
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::Duration;
 
 use dui_kv::roster::TokenList;
+use dui_trust::host::renewer::Stored;
+use dui_trust::issuer::Issuer;
 use tokio::sync::{Notify, watch};
 
-use super::secrets::Secrets;
 use crate::access::auth::{Policy, Token, Tokens};
 use crate::server::tls::Tls;
 
@@ -16,14 +16,11 @@ pub struct Enrolment {
     /// The certificate of the authority, as DER.
     pub ca: Vec<u8>,
     /// `None` on a worker.
-    pub secrets: Option<Secrets>,
-    pub certificate_life: Duration,
+    pub issuer: Option<Issuer>,
     /// Whether the secrets were saved to go with a backup.
     pub has_saved_secrets: bool,
-    /// The step of the rotation whose keys the node uses, and has stored.
-    pub step: watch::Receiver<u64>,
-    /// Whether this host has ever been in the roster.
-    pub is_listed: watch::Receiver<bool>,
+    /// What the host has on its disk. Its node uses the keys of that step, or newer ones.
+    pub stored: watch::Receiver<Stored>,
 }
 
 #[derive(Debug, Default)]

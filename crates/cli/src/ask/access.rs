@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use dui::files::access::create;
 use dui::files::save::save;
-use dui_api::trust::JoinToken;
 use dui_client::{NewInvitation, NewToken};
+use dui_trust::join_token::JoinToken;
 
 use super::client::client;
 use crate::args::{Ask, CreateArgs, InviteArgs, InviteCommand, RevokeArgs, ShowArgs, TokenRights};

@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use dui::files::access::unreadable;
 use dui::files::text_file;
-use dui_api::trust::{MANAGER_NAME, NODE_NAME, digest};
 use dui_api::{BadTls, Tls};
 use dui_client::{Client, SelfInfo};
+use dui_trust::certificate::{MANAGER_NAME, NODE_NAME};
+use dui_trust::secrets::digest;
 use zeroize::Zeroizing;
 
 use super::heir;

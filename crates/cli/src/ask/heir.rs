@@ -6,7 +6,7 @@
 use std::env;
 use std::ffi::{OsStr, OsString};
 
-use dui_api::trust::id_of;
+use dui_trust::secrets::id_of;
 
 use crate::args::Ask;
 use crate::token;

@@ -5,8 +5,8 @@ use std::fs::File;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf, absolute};
 
-use dui_api::trust::MANAGER_NAME;
 use dui_client::Client;
+use dui_trust::certificate::MANAGER_NAME;
 use tokio::process::Command;
 
 use super::client::Target;

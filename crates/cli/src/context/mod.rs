@@ -6,8 +6,9 @@ use std::fs;
 use std::path::{Path, PathBuf, absolute};
 
 use dui::files::save::save;
-use dui_api::trust::{JoinToken, Kind, id_of};
 use dui_client::Client;
+use dui_trust::join_token::{JoinToken, Kind};
+use dui_trust::secrets::id_of;
 
 pub(crate) use store::{Context, chosen};
 use store::{Contexts, place, unknown};

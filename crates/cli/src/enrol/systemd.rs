@@ -12,13 +12,15 @@ use std::path::Path;
 use std::process::Command;
 
 use clap::CommandFactory;
-use dui::Server;
 use dui::files::save::save;
 use dui::host::home::Home;
+use dui::{Error, Server};
 use nix::unistd::geteuid;
 
 use crate::args::Cli;
 use crate::failure::Failure;
+use crate::log::Log;
+use crate::run::{not_started, tell_awaited};
 use crate::screen::Screen;
 use crate::settings::{Flags, Loaded, Way, load_for};
 use crate::text::Text;
@@ -43,13 +45,19 @@ pub(super) async fn hand_over(flags: Flags, way: Way, role: &str) -> Result<Sock
     let flags = flags.by(way).or("role", role).or("data-dir", DATA);
     let loaded = load_for(&flags, Some(Path::new(SETTINGS)), Cli::command)
         .map_err(|it| Failure::config(it.join("\n")))?;
+    // The log says what the join waits for.
+    Log::new(
+        loaded.settings.log_format.value,
+        loaded.settings.log_level.value,
+    )
+    .install();
     let was_running = systemctl("is-active").is_ok();
     systemctl("stop")?;
-    if let Err(problem) = set_up(&loaded).await {
+    if let Err(error) = set_up(&loaded).await {
         if was_running {
             _ = systemctl("start");
         }
-        return Err(Failure::config(problem));
+        return Err(not_started(&loaded.settings, &error));
     }
     // `enable` also makes systemd read the drop-in.
     systemctl("enable")?;
@@ -67,20 +75,20 @@ pub(super) async fn hand_over(flags: Flags, way: Way, role: &str) -> Result<Sock
     Ok(Home::at(None).map_or(usual, |it| it.address))
 }
 
-async fn set_up(loaded: &Loaded) -> Result<(), String> {
+async fn set_up(loaded: &Loaded) -> Result<(), Error> {
     // When systemd finds the directory with another owner, it gives all files to the service's user.
     match chown(DATA, Some(0), Some(0)) {
         Err(why) if why.kind() != io::ErrorKind::NotFound => {
-            return Err(format!("cannot take over {DATA}: {why}"));
+            return Err(Error::Config(format!("cannot take over {DATA}: {why}")));
         }
-        _ => Server::set_up(loaded.config.clone()).await?,
+        _ => Server::set_up(loaded.config.clone().waiting(tell_awaited)).await?,
     }
     let file = Path::new(DROP_INS).join("host.conf");
     let written = fs::create_dir_all(DROP_INS)
         .and_then(|()| save(&file, drop_in(loaded.variables()).as_bytes()));
     written
         .and_then(|()| fs::set_permissions(&file, Permissions::from_mode(0o644)))
-        .map_err(|why| format!("cannot write {}: {why}", file.display()))
+        .map_err(|why| Error::Config(format!("cannot write {}: {why}", file.display())))
 }
 
 fn drop_in(variables: impl Iterator<Item = (String, String)>) -> String {

@@ -294,6 +294,9 @@ settings! {
     "certificate-life" certificate_life: CertificateLife = "30d", "DURATION" => certificate_life,
         "In a cluster of `dui init`: how long the certificates last that this manager signs. Nodes \
          renew them by themselves. Use the same value on all managers.";
+    "join-timeout" join_timeout: Duration = "5m", "DURATION" => join_timeout,
+        "For how long `dui join` tries again while no manager admits this host, and the cause can \
+         pass.";
     "metrics-token" metrics_token: bool = "false", "" => metrics_token,
         "Requires a token from --token-file for requests to /metrics. The other endpoints of the \
          health port need no token.";

@@ -4,8 +4,8 @@ use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use dui_api::trust::JoinToken;
 use dui_node::Port;
+use dui_trust::join_token::JoinToken;
 
 /// How an empty data directory gets its keys.
 #[derive(Clone, Debug)]
@@ -20,6 +20,7 @@ pub(crate) enum Way {
 pub(crate) struct HttpConfig {
     pub(crate) way: Option<Way>,
     pub(crate) certificate_life: Duration,
+    pub(crate) join_timeout: Duration,
     pub(crate) client_port: Port,
     pub(crate) health_port: Port,
     pub(crate) etcd_port: Option<Port>,
@@ -44,6 +45,7 @@ impl Default for HttpConfig {
         Self {
             way: None,
             certificate_life: Duration::from_hours(30 * 24),
+            join_timeout: Duration::from_mins(5),
             client_port,
             health_port,
             etcd_port: None,

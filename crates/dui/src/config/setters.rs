@@ -368,7 +368,7 @@ impl Config {
 
     /// Joins a cluster with the token of an invitation, as `dui join` does.
     pub fn join_token(mut self, token: &str) -> Self {
-        use dui_api::trust::{JoinToken, Kind};
+        use dui_trust::join_token::{JoinToken, Kind};
         let problem = match token.parse::<JoinToken>() {
             Ok(join_token) if join_token.kind != Kind::Client => {
                 self.http.way = Some(Way::Join(join_token));
@@ -382,6 +382,13 @@ impl Config {
             format!("{problem}: copy the whole line that \"dui invite\" prints on a manager"),
         );
         self
+    }
+
+    /// For how long [`Self::join_token`] tries again while the cause can pass: up to a day, and 0 for
+    /// a single try. Default 5 minutes. The start then fails with [`Error::Unconfirmed`](crate::Error::Unconfirmed).
+    pub fn join_timeout(mut self, time: Duration) -> Self {
+        self.http.join_timeout = time;
+        self.within("join-timeout", time, allowed::WAIT)
     }
 
     /// How long the certificates last that this manager signs: 10 s to 800 days. Default 30 days.

@@ -4,10 +4,14 @@ use std::fs;
 use std::time::Duration;
 
 use dui::{Config, MemberState, Role, Server};
-use dui_api::trust::{Credentials, JoinRequest, JoinToken, Kind, MANAGER_NAME, NODE_NAME, TlsKey};
+use dui_api::trust::new_key;
 use dui_client::{Client, Code, Error, NewInvitation, NewToken, WatchFilter};
 use dui_node::kv::roster::{Edit, Host, Invitation};
 use dui_node::service::roster::Wish;
+use dui_trust::ca;
+use dui_trust::certificate::{MANAGER_NAME, NODE_NAME};
+use dui_trust::join_token::{JoinToken, Kind};
+use dui_trust::messages::{Credentials, JoinRequest};
 use prost::Message;
 
 use crate::place::{Place, eventually};
@@ -101,7 +105,7 @@ async fn the_files_of_a_worker_yield_nothing_of_a_manager() {
     let lie = JoinRequest {
         secret,
         seal: credentials.seal.clone(),
-        tls_key: TlsKey::read(&TlsKey::generate().unwrap()).unwrap().public(),
+        tls_key: ca::public_key(&new_key().unwrap()).unwrap(),
         host: Host {
             ip: "192.0.2.1".into(),
             tls_names: vec![MANAGER_NAME.into(), "db.example".into()],

@@ -4,14 +4,12 @@
 //! hashes, and no secret. The leader turns an [`Edit`] into a [`Patch`], and all managers only
 //! apply patches. So a change of the rules needs no new cluster version.
 
-mod renewal;
 mod rotation;
 mod rows;
 mod rules;
 mod state;
 
-pub use renewal::{Renewal, Sight};
 pub use rotation::{PATIENCE, Rotation, keys_at};
 pub use rows::{Host, Invitation, Patch, Standing, Token, TokenList};
-pub use rules::{Edit, Refused, Target, Visit, World};
+pub use rules::{Edit, Refused, Retired, Target, Visit, World};
 pub use state::Roster;

@@ -156,23 +156,6 @@ impl Host {
     }
 }
 
-impl Standing {
-    /// What a manager without a leader grants the holder of this seal. `of_copy` is the verdict of its
-    /// copy of the roster, if it has one, and `step` that of its own keys.
-    ///
-    /// Only a roster gives a worker a step, because it has all expulsions before that step.
-    pub fn unconfirmed(self, of_copy: Option<Self>, step: u64) -> Option<Self> {
-        if !self.host.is_manager {
-            return of_copy;
-        }
-        let known = of_copy.unwrap_or(self);
-        Some(Self {
-            step: known.step.max(step),
-            ..known
-        })
-    }
-}
-
 impl TokenList {
     /// Names the contents. A revision would not do: it comes again after a restore.
     pub fn edition(&self) -> [u8; 32] {

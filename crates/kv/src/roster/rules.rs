@@ -34,6 +34,15 @@ pub enum Edit {
     /// Ends this step of the rotation.
     #[prost(uint64, tag = "7")]
     Advance(u64),
+    #[prost(message, tag = "8")]
+    Retire(Retired),
+}
+
+/// Workers whose rows end. If one returns, its seal lets it in, unless it is expelled.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Retired {
+    #[prost(string, repeated, tag = "1")]
+    pub ids: Vec<String>,
 }
 
 /// A host asks for its keys. A manager has verified its secret, and its invitation or its seal.
@@ -139,6 +148,11 @@ impl Roster {
                 });
             }
             Edit::Advance(_) => {}
+            Edit::Retire(Retired { ids }) => {
+                let is_absent = |it: &Host| !it.is_manager && !(world.is_live)(&it.node);
+                let absent = ids.iter().filter(|id| self.host(id).is_some_and(is_absent));
+                patch.removed_hosts.extend(absent.cloned());
+            }
         }
         let revision = self.revision + 1;
         Ok((patch != Patch::default()).then_some(Patch { revision, ..patch }))

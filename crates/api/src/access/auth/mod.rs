@@ -11,9 +11,10 @@ mod prefixes;
 mod role;
 mod tokens;
 
+pub(crate) use dui_trust::join_token::TOKEN_START;
 pub(crate) use failures::Failures;
 pub(crate) use policy::{Policy, Principal, User};
 pub use prefixes::BadPrefixes;
 pub use role::{Role, UnknownRole};
+pub(crate) use tokens::LOCAL;
 pub use tokens::{BadLine, BadToken, Token, Tokens};
-pub(crate) use tokens::{LOCAL, TOKEN_START};

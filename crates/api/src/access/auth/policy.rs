@@ -5,9 +5,10 @@ use std::sync::Arc;
 use dui_client::Code;
 use dui_kv::{Level, Rights};
 use dui_node::service::{Granted, Identity};
+use dui_trust::join_token::TOKEN_START;
 
 use super::role::Role;
-use super::tokens::{TOKEN_START, Token, Tokens};
+use super::tokens::{Token, Tokens};
 use crate::exchange::refusal::Refusal;
 
 /// The clients that the client port serves.

@@ -31,8 +31,6 @@ const NAME_BYTES_MAX: usize = 64;
 const CERTIFICATE_NAME_BYTES_MAX: usize = 256;
 /// The name that stands for every certificate.
 const EVERY: &str = "*";
-/// A token that the cluster keeps begins so. One of `dui token generate` has no dot.
-pub(crate) const TOKEN_START: &str = "duit.";
 /// The name of the token for the commands on an enrolled host.
 pub(crate) const LOCAL: &str = "local";
 

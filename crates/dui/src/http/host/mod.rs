@@ -1,10 +1,12 @@
-//! Host: a data directory that `dui init` or `dui join` has set up.
+//! Host: a data directory that `dui init` or `dui join` has set up. This is the I/O of
+//! `dui_trust::host`.
 //!
-//! `setup` fills it, and completes the settings from it. `renewer` keeps it current while the node
-//! runs. `home` lets the commands on this host find it.
+//! `setup` fills the directory, and completes the settings from it. `renewer` keeps it current while
+//! the node runs. `home` lets the commands on this host find it.
 
 pub mod home;
 mod host_file;
+mod join;
 mod managers;
 mod renewer;
 mod setup;

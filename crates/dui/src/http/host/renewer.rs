@@ -1,40 +1,49 @@
-//! Renewer: renews the certificate and the cluster keys of a running node.
+//! Renewer: does the I/O of [`dui_trust::host::Renewer`] while the node runs.
 
 use std::net::{IpAddr, SocketAddr};
+use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
-use dui_api::App;
-use dui_api::trust::{Credentials, Enrolment};
-use dui_client::{Code, Error};
-use dui_node::Handle;
+use dui_api::trust::{Enrolment, now, sign};
+use dui_api::{App, Tls};
+use dui_node::consistent::Place;
 use dui_node::core::{MemberState, Role};
-use dui_node::kv::roster::{Host, Renewal, Sight};
+use dui_node::kv::roster::{Host, TokenList};
+use dui_node::{Handle, SmallFiles};
+use dui_trust::certificate::pem;
+use dui_trust::host::renewer::{self, Facts, LOOK_EVERY, Output, Stored};
+use dui_trust::host::round::{Cause, Failure};
+use dui_trust::issuer::Issuer;
+use dui_trust::messages::Credentials;
+use dui_trust::{ca, host};
+use futures_util::FutureExt;
+use futures_util::future::{Fuse, join_all};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::sleep;
 
-use super::host_file::{HostFile, keyring};
-use super::managers;
+use super::managers::Managers;
 use super::setup::{Settled, host_name};
-use crate::config::Config;
-
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// A renewal that has failed for this long is a condition.
-const FAILING_MAX: Duration = Duration::from_secs(10);
+use crate::config::{Config, PAPERS};
 
 pub(crate) struct Renewer {
+    machine: renewer::Renewer,
     app: App,
     node: Handle,
-    host_file: watch::Sender<HostFile>,
-    /// What is on the disk: the step of the rotation, and whether the host is listed.
-    stored: (watch::Sender<u64>, watch::Sender<bool>),
-    /// Why the papers are not on the disk.
-    unstored: watch::Sender<Option<String>>,
-    /// Those of the token, if this start has one. They may be newer than the stored ones.
-    urls: Vec<String>,
+    stored: watch::Sender<Stored>,
     /// What a manager adds to its certificate.
     tls_names: Vec<String>,
     allows_tls12: bool,
+}
+
+/// What the node knew at its last look.
+#[derive(Default)]
+struct Seen {
+    facts: Facts,
+    leader: Option<Place>,
+    /// The address from which it asks.
+    source: Option<IpAddr>,
 }
 
 impl Renewer {
@@ -51,315 +60,204 @@ impl Renewer {
             token_list,
             ..
         } = host;
-        let stored = (
-            watch::Sender::new(credentials.standing.step),
-            watch::Sender::new(host_file.is_listed),
-        );
-        app.use_issued_tls(host_file.tls(&credentials, config.http.allow_tls12)?);
-        let enrolment = Enrolment {
-            ca: credentials.ca,
-            secrets: credentials.secrets,
-            certificate_life: config.http.certificate_life,
-            has_saved_secrets: host_file.has_saved_secrets,
-            step: stored.0.subscribe(),
-            is_listed: stored.1.subscribe(),
-        };
-        app.enrol(enrolment, &host_file.local_token());
-        app.recall_tokens(token_list).await;
         let url = config.http.advertise_client_url.as_deref();
-        let advertised: Option<String> = url.and_then(|it| {
-            Some(
-                it.split_once("//")?
-                    .1
-                    .rsplit_once(':')?
-                    .0
-                    .trim_matches(['[', ']'])
-                    .into(),
-            )
-        });
-        let Host {
-            is_manager,
-            ip,
-            tls_names,
-            ..
-        } = &credentials.standing.host;
-        if let Some(name) = &advertised
-            && !is_manager
-            && config.http.tls_cert.is_none()
-            && !tls_names
-                .iter()
-                .chain([ip])
-                .any(|it| it.eq_ignore_ascii_case(name))
+        let advertised = url.and_then(host::file::split).map(|it| it.0.to_owned());
+        if let Some(name) = advertised
+            .as_ref()
+            .filter(|_| config.http.tls_cert.is_none())
         {
-            tracing::warn!(
-                target: "dui", event = "name_not_certified", name,
-                remedy = "a worker gets further names only from \"dui invite --tls-name\"",
-            );
+            warn_unless_certified(name, &credentials.standing.host);
         }
-        Ok(Self {
+        let public_key = ca::public_key(&host_file.tls_key).map_err(|why| why.to_string())?;
+        let random = getrandom::u64().unwrap_or_default();
+        let machine = renewer::Renewer::new(now().mono, host_file, public_key, random);
+        let renewer = Self {
+            stored: watch::Sender::new(machine.stored()),
+            machine,
             app: app.clone(),
             node: node.clone(),
-            host_file: watch::Sender::new(host_file),
-            stored,
-            unstored: watch::Sender::default(),
-            urls: config
-                .http
-                .join_token()
-                .iter()
-                .flat_map(|it| it.addresses.clone())
-                .collect(),
             tls_names: advertised
                 .into_iter()
                 .chain([host_name().to_string()])
                 .collect(),
             allows_tls12: config.http.allow_tls12,
-        })
+        };
+        app.use_issued_tls(renewer.tls(&credentials)?);
+        let file = renewer.machine.file();
+        let enrolment = Enrolment {
+            ca: credentials.ca,
+            issuer: credentials.secrets.map(|secrets| Issuer {
+                secrets,
+                cluster: credentials.cluster,
+                certificate_life: config.http.certificate_life,
+                sign,
+            }),
+            has_saved_secrets: file.has_saved_secrets,
+            stored: renewer.stored.subscribe(),
+        };
+        app.enrol(enrolment, &file.local_token());
+        app.recall_tokens(token_list).await;
+        Ok(renewer)
     }
 
     pub(crate) fn pin(&self) -> Vec<u8> {
-        self.host_file.borrow().pin.clone()
+        self.machine.file().pin.clone()
     }
 
     /// Returns the reason if the host is expelled, or `None` when the node has stopped.
     pub(crate) async fn run(
-        self,
+        mut self,
         ports: watch::Receiver<(SocketAddr, SocketAddr)>,
     ) -> Option<String> {
-        let changes = self.host_file.subscribe();
-        tokio::select! {
-            expelled = self.renew_always(ports) => expelled,
-            _ = self.store_always(changes) => None,
-        }
-    }
-
-    async fn renew_always(
-        &self,
-        ports: watch::Receiver<(SocketAddr, SocketAddr)>,
-    ) -> Option<String> {
-        let (consistent, mut token_lists) = (self.node.consistent(), self.app.token_lists());
-        let (began, mut renewal) = (
-            Instant::now(),
-            Renewal::new(getrandom::u64().unwrap_or_default()),
-        );
-        let (mut told, mut failing) = (Host::default(), None::<(Instant, String)>);
+        let (node, mut token_lists) = (self.node.clone(), self.app.token_lists());
+        let (consistent, files) = (node.consistent(), node.small_files()?);
+        let mut managers = Managers::new(self.pin(), Some(self.app.clone()));
+        let (mut storing, mut contacting) = (pin!(Fuse::terminated()), pin!(Fuse::terminated()));
+        let (mut seen, mut look_at, mut is_unstored) = (Seen::default(), Duration::ZERO, false);
         loop {
-            let (this, port) = (self.node.this().await.ok()?.member, ports.borrow().0);
-            let said = Host {
-                name: this.name.to_string(),
-                node: this.id.to_string(),
-                ip: this.address.ip().to_string(),
-                client_port: port.port().into(),
-                peer_port: this.address.port().into(),
-                tls_names: self.tls_names.clone(),
-                ..Host::default()
-            };
-            let token_list = token_lists.borrow_and_update().clone().unwrap_or_default();
-            self.note_managers(&token_list.managers);
-            let (leader, credentials) = (
-                consistent.leader(Duration::ZERO).await.ok(),
-                self.credentials(),
-            );
-            let sight = Sight {
-                now: began.elapsed(),
-                cluster: leader
-                    .and(consistent.header().await)
-                    .map(|it| it.cluster_id),
-                announced: token_list.step,
-                step: credentials.standing.step,
-                hears_manager: leader.is_none()
-                    && this.role == Role::Worker
-                    && self.hears_manager().await,
-                has_moved: said != told,
-                life: Duration::from_millis(credentials.life_ms),
-            };
-            if this.state != MemberState::Left && renewal.is_due(&sight) {
-                told = said.clone();
-                let source = if port.ip().is_unspecified() && is_own(this.address.ip()) {
-                    this.address.ip()
-                } else {
-                    port.ip()
-                };
-                let outcome = match self.ask(said, source).await {
-                    Ok(new) => self.take(new, &credentials, leader.is_some()).await,
-                    Err(errors) if errors.iter().any(|it| it.is(Code::Expelled)) => {
-                        return Some(managers::explain(&errors));
+            if look_at <= now().mono {
+                let token_list = token_lists.borrow_and_update().clone().unwrap_or_default();
+                let port = ports.borrow().0;
+                seen = self.look(seen, token_list, port).await?;
+                self.machine.handle_facts(now().mono, seen.facts.clone());
+                look_at = now().mono + LOOK_EVERY;
+            }
+            match self.machine.poll(now()) {
+                Output::Ask(ask) => managers.ask(*ask, seen.source),
+                Output::UseCertificate(it) => self
+                    .tls(&it)
+                    .into_iter()
+                    .for_each(|it| self.app.use_issued_tls(it)),
+                Output::UseKeys(keys) => {
+                    tracing::info!(target: "dui", event = "keys_changed", keys = keys.describe());
+                    node.replace_keys(keys).await.ok()?;
+                }
+                Output::Contact(peers) => contacting.set(contact(&node, peers).fuse()),
+                Output::Store(bytes) => storing.set(store(files.clone(), bytes).fuse()),
+                Output::Expelled(failures) => return Some(failures.to_string()),
+                Output::WakeAt(at) => {
+                    let problem = self.machine.problem(now().mono).map(|it| it.to_string());
+                    node.note_not_renewed(problem.as_deref());
+                    tokio::select! {
+                        mut reply = managers.reply() => {
+                            reply.result = reply.result.and_then(|it| self.usable(it));
+                            self.machine.handle_reply(now(), reply);
+                        }
+                        result = &mut storing => {
+                            if let Some(error) = result.as_ref().err().filter(|_| !is_unstored) {
+                                tracing::warn!(target: "dui", event = "storage_failed", file = PAPERS, error);
+                            }
+                            is_unstored = result.is_err();
+                            self.machine.handle_stored(now().mono, result);
+                            self.stored.send_replace(self.machine.stored());
+                        }
+                        () = &mut contacting => {}
+                        () = consistent.other_leader(seen.leader) => look_at = Duration::ZERO,
+                        _ = token_lists.changed() => look_at = Duration::ZERO,
+                        () = sleep(at.min(look_at).saturating_sub(now().mono)) => {}
                     }
-                    Err(errors) => Err(managers::explain(&errors)),
-                };
-                renewal.asked(
-                    &Sight {
-                        now: began.elapsed(),
-                        ..sight
-                    },
-                    outcome == Ok(true),
-                );
-                failing = outcome
-                    .err()
-                    .map(|why| (failing.map_or_else(Instant::now, |it| it.0), why));
-            }
-            let lasting = failing.as_ref().filter(|it| it.0.elapsed() >= FAILING_MAX);
-            self.node.note_not_renewed(
-                lasting
-                    .map(|it| &*it.1)
-                    .or(self.unstored.borrow().as_deref()),
-            );
-            tokio::select! {
-                () = sleep(LOOK_EVERY) => {}
-                () = consistent.other_leader(leader) => {}
-                _ = token_lists.changed() => {}
+                }
             }
         }
     }
 
-    async fn hears_manager(&self) -> bool {
-        let members = self.node.members().await.unwrap_or_default();
-        members
-            .iter()
-            .any(|it| it.role == Role::Manager && it.state == MemberState::Alive)
-    }
-
-    fn credentials(&self) -> Credentials {
-        self.host_file
-            .borrow()
-            .credentials
-            .clone()
-            .unwrap_or_default()
-    }
-
-    fn note_managers(&self, managers: &[Host]) {
-        if !managers.is_empty() && self.host_file.borrow().managers != managers {
-            self.host_file
-                .send_modify(|it| it.managers = managers.into());
-        }
-    }
-
-    async fn ask(&self, said: Host, source: IpAddr) -> Result<Credentials, Vec<Error>> {
-        let (mut host_file, me) = (
-            self.host_file.borrow().clone(),
-            self.credentials().standing.host,
-        );
-        let join_request = host_file
-            .join_request(said)
-            .map_err(|why| vec![Error::BadCertificate(why)])?;
-        let mut own = None;
-        if me.is_manager {
-            match self
-                .app
-                .join_request(join_request.clone())
-                .await
-                .map_err(|it| vec![Error::Problem(it)])?
-            {
-                credentials if credentials.token_list.is_some() => return Ok(credentials),
-                credentials => own = Some(credentials),
-            }
-        }
-        let members = self.node.members().await.unwrap_or_default();
-        let is_alive = |host: &Host| {
-            host.node.parse().is_ok_and(|id| {
-                members
-                    .iter()
-                    .any(|it| it.id == id && it.state == MemberState::Alive)
-            })
-        };
-        // Each host has an order of its own, which spreads the work.
-        host_file.managers.sort_by_cached_key(|it| {
-            (
-                !is_alive(it),
-                *blake3::hash([&*me.id, &it.id].concat().as_bytes()).as_bytes(),
-            )
-        });
-        let others = host_file
-            .managers
-            .iter()
-            .filter(|it| it.id != me.id)
-            .filter_map(Host::client_address);
-        let mut urls = Vec::new();
-        for url in others
-            .map(|at| format!("https://{at}"))
-            .chain(self.urls.clone())
-        {
-            if !urls.contains(&url) {
-                urls.push(url);
-            }
-        }
-        match (
-            managers::ask(&urls, &host_file.pin, source, &join_request).await,
-            own,
-        ) {
-            (Err(errors), Some(own)) if !errors.iter().any(managers::is_final) => Ok(own),
-            (theirs, _) => theirs,
-        }
-    }
-
-    /// Returns whether a leader has confirmed the grant.
-    async fn take(
+    async fn look(
         &self,
-        mut new: Credentials,
-        old: &Credentials,
-        is_led: bool,
-    ) -> Result<bool, String> {
-        let (token_list, host_file) = (new.token_list.take(), self.host_file.borrow().clone());
-        self.app
-            .use_issued_tls(host_file.tls(&new, self.allows_tls12)?);
-        if new.standing.step < old.standing.step || !host_file.is_listed && token_list.is_none() {
-            return Ok(false);
+        before: Seen,
+        token_list: Arc<TokenList>,
+        port: SocketAddr,
+    ) -> Option<Seen> {
+        let (this, consistent) = (self.node.this().await.ok()?.member, self.node.consistent());
+        let leader = consistent.leader(Duration::ZERO).await.ok();
+        let (mut live_managers, ip) = (before.facts.live_managers, this.address.ip());
+        // The list of members is too long to copy each second.
+        if leader.is_none()
+            || leader != before.leader
+            || token_list.step != before.facts.token_list.step
+        {
+            let members = self.node.members().await.ok()?.into_iter();
+            let live =
+                members.filter(|it| it.role == Role::Manager && it.state == MemberState::Alive);
+            live_managers = live.map(|it| it.id).collect();
         }
-        let keys = keyring(&new.keys)?;
-        let are_new = !self.node.has_keys(&keys);
-        if are_new {
-            tracing::info!(target: "dui", event = "keys_changed", keys = keys.describe());
-            self.node
-                .replace_keys(keys)
-                .await
-                .map_err(|error| error.to_string())?;
-        }
-        self.host_file
-            .send_modify(|it| (it.credentials, it.is_listed) = (Some(new), true));
-        if !is_led && (are_new || token_list.is_some()) {
-            let managers = token_list
-                .as_ref()
-                .map_or(&host_file.managers, |it| &it.managers);
-            self.node
-                .contact(
-                    "managers",
-                    managers.iter().filter_map(Host::peer_address).collect(),
-                )
-                .await;
-        }
-        Ok(token_list.is_some())
+        let host = Host {
+            name: this.name.to_string(),
+            node: this.id.to_string(),
+            ip: ip.to_string(),
+            client_port: port.port().into(),
+            peer_port: this.address.port().into(),
+            tls_names: self.tls_names.clone(),
+            ..Host::default()
+        };
+        let source = match before.source {
+            _ if !port.ip().is_unspecified() => Some(port.ip()),
+            Some(source) if source == ip => Some(ip),
+            _ => std::net::UdpSocket::bind((ip, 0)).is_ok().then_some(ip),
+        };
+        let facts = Facts {
+            host,
+            cluster: leader
+                .and(consistent.header().await)
+                .map(|it| it.cluster_id),
+            token_list,
+            live_managers,
+            has_left: this.state == MemberState::Left,
+        };
+        Some(Seen {
+            facts,
+            leader,
+            source,
+        })
     }
 
-    /// Apart from the renewal, so that a bad disk does not cost the node its place in the cluster.
-    async fn store_always(&self, mut changes: watch::Receiver<HostFile>) -> Option<()> {
-        loop {
-            let pause = if self.unstored.borrow().is_some() {
-                LOOK_EVERY
-            } else {
-                Duration::MAX
-            };
-            _ = timeout(pause, changes.changed()).await;
-            let (host_file, files) = (
-                changes.borrow_and_update().clone(),
-                self.node.small_files()?,
-            );
-            let (step, is_listed) = (
-                host_file.credentials.as_ref()?.standing.step,
-                host_file.is_listed,
-            );
-            let written = spawn_blocking(move || host_file.write(&files)).await.ok()?;
-            if written.is_ok() {
-                self.stored.0.send_replace(step);
-                self.stored.1.send_replace(is_listed);
-            }
-            self.unstored.send_replace(
-                written
-                    .err()
-                    .map(|why| format!("the keys cannot be stored: {why}")),
-            );
-        }
+    fn usable(&self, credentials: Credentials) -> Result<Credentials, Failure> {
+        let cause = Cause::Passing;
+        let tls = self
+            .tls(&credentials)
+            .map_err(|text| Failure { cause, text });
+        tls.map(|_| credentials)
+    }
+
+    fn tls(&self, credentials: &Credentials) -> Result<Tls, String> {
+        // The CA comes along for those who know only its digest.
+        let chain = [&credentials.certificate, &credentials.ca].map(|it| pem("CERTIFICATE", it));
+        let key = pem("PRIVATE KEY", &self.machine.file().tls_key);
+        Tls::issued(chain.concat().as_bytes(), key.as_bytes(), self.allows_tls12)
     }
 }
 
-fn is_own(ip: IpAddr) -> bool {
-    std::net::UdpSocket::bind((ip, 0)).is_ok()
+fn warn_unless_certified(name: &str, host: &Host) {
+    let mut certified = host.tls_names.iter().chain([&host.ip]);
+    if !host.is_manager && !certified.any(|it| it.eq_ignore_ascii_case(name)) {
+        tracing::warn!(
+            target: "dui", event = "name_not_certified", name,
+            remedy = "a worker gets further names only from \"dui invite --tls-name\"",
+        );
+    }
+}
+
+async fn store(files: SmallFiles, bytes: Vec<u8>) -> Result<(), String> {
+    let written = spawn_blocking(move || files.replace(PAPERS, bytes)).await;
+    written
+        .map_err(|why| why.to_string())?
+        .map_err(|why| why.to_string())
+}
+
+/// Greets the addresses first, because DNS may be slow.
+async fn contact(node: &Handle, peers: Vec<(String, u16)>) {
+    let parsed = |(host, port): &(String, u16)| Some(SocketAddr::new(host.parse().ok()?, *port));
+    let mut addresses: Vec<_> = peers.iter().filter_map(parsed).collect();
+    node.contact("managers", addresses.clone()).await;
+    let named = peers
+        .iter()
+        .filter(|it| parsed(it).is_none())
+        .map(async |(name, port)| {
+            let found = dui_node::addresses_of(name).await.unwrap_or_default();
+            Vec::from_iter(found.into_iter().map(|ip| SocketAddr::new(ip, *port)))
+        });
+    let found = join_all(Vec::from_iter(named)).await.concat();
+    if !found.is_empty() {
+        addresses.extend(found);
+        node.contact("managers", addresses).await;
+    }
 }

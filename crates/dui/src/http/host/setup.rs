@@ -3,64 +3,46 @@
 //! [`Host::find`] runs before the ports are opened, and [`Host::settle`] after that. So a mistake
 //! in the settings uses up no invitation.
 
-use std::env;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
-use dui_api::trust::{Credentials, JoinToken, Kind, Secrets, TlsKey, digest, id_of, pem, random};
-use dui_client::Error;
-use dui_node::core::{ManagersKeys, NodeName, Role};
-use dui_node::kv::roster::{self, Standing, TokenList};
-use dui_node::{Location, PeerPlace, Place, Port, Reserved};
+use dui_api::trust::{new_key, now, random, sign};
+use dui_node::core::{Key, Keyring, ManagersKeys, NodeName, Role};
+use dui_node::kv::roster::{self, TokenList};
+use dui_node::{Location, PeerPlace, Place, Port, Provider, Reserved};
+use dui_trust::ca;
+use dui_trust::certificate::pem;
+use dui_trust::host::file::{Chosen, Start};
+use dui_trust::host::join::{self, Wish};
+use dui_trust::host::{HostFile, Join};
+use dui_trust::issuer::Issuer;
+use dui_trust::join_token::{JoinToken, Kind};
+use dui_trust::messages::Credentials;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep};
 
 use super::home::CA_FILE;
-use super::host_file::{Chosen, HostFile, keyring, read_secrets};
-use super::managers;
+use super::host_file::{self, read_secrets};
+use super::managers::Managers;
 use crate::config::{Config, PAPERS, TOKEN_FILE, Way, has_file};
+use crate::error::NotStarted;
 
-/// For how long a join tries again, as during an election.
-const JOIN_MAX: Duration = Duration::from_secs(8);
-const JOIN_PAUSE: Duration = Duration::from_millis(200);
-
-/// Members refuse a node whose clock is further ahead. It would store an incarnation from the future,
-/// and so stay refused after its clock is set.
-const CLOCK_OFF_MAX: Duration = Duration::from_hours(24);
-
-/// A data directory with papers, or one that is to get them. It is locked.
+/// A data directory with the file of a host, or one that is to get it. It is locked.
 pub(crate) struct Host {
     dir: PathBuf,
     reserved: Reserved,
-    host_file: Option<HostFile>,
+    file: Option<HostFile>,
     /// The peers that the operator has named.
     peers: Vec<PeerPlace>,
 }
 
-/// A host that has its grant.
+/// A host that has its credentials.
 pub(crate) struct Settled {
     pub(super) host_file: HostFile,
     pub(super) credentials: Credentials,
     /// Only just after a join.
     pub(super) token_list: Option<TokenList>,
     pub(crate) managers_keys: ManagersKeys,
-}
-
-/// The data directory of `dui init` and `dui join`, if they are given none.
-fn default_dir() -> Result<PathBuf, String> {
-    let variable = |name| {
-        env::var_os(name)
-            .map(PathBuf::from)
-            .filter(|it| it.is_absolute())
-    };
-    let of_root = || nix::unistd::geteuid().is_root().then(|| "/var/lib".into());
-    let state = variable("XDG_STATE_HOME")
-        .or_else(of_root)
-        .or_else(|| Some(variable("HOME")?.join(".local/state")));
-    Ok(state
-        .ok_or("this user has no home directory: pass --data-dir")?
-        .join("dui"))
 }
 
 impl Host {
@@ -80,10 +62,11 @@ impl Host {
             return Ok(None);
         }
         refuse_own_keys(config)?;
-        let dir = config.node.data_dir.clone().map_or_else(default_dir, Ok)?;
-        let reserved = Reserved::open(&dir).map_err(|error| error.to_string())?;
-        let host_file = HostFile::read(&dir)?;
-        if host_file.is_none()
+        let dir = config.node.data_dir.clone();
+        let dir = dir.map_or_else(Config::default_host_dir, Ok)?;
+        let reserved = Reserved::open(&dir).map_err(text)?;
+        let file = host_file::read(&dir)?;
+        if file.is_none()
             && (reserved.has_cluster || config.http.way.is_none())
             && has_file(&dir, TOKEN_FILE)?
         {
@@ -92,10 +75,15 @@ impl Host {
                 dir.display()
             ));
         }
-        let host_file = usable(host_file, config.http.way.as_ref(), reserved.has_cluster);
-        let host_file =
-            host_file.map_err(|why| format!("data directory {} {why}", dir.display()))?;
-        let granted = host_file.as_ref().and_then(|it| it.credentials.as_ref());
+        let start = match &config.http.way {
+            None => Start::Run,
+            Some(Way::Init) => Start::Init,
+            Some(Way::Restore(_)) => Start::Restore,
+            Some(Way::Join(token)) => Start::Join(token),
+        };
+        let file = HostFile::resume(file, start, reserved.has_cluster);
+        let file = file.map_err(|why| format!("data directory {} {why}", dir.display()))?;
+        let granted = file.as_ref().and_then(|it| it.credentials.as_ref());
         let is_invited = config
             .http
             .join_token()
@@ -122,83 +110,80 @@ impl Host {
                 false => Place::Auto,
             };
         }
-        // Until the grant is there: the route to a manager chooses the address, which needs a key.
+        // Until the credentials are there: the route to a manager chooses the address, which needs a key.
         config.join.extend(ways);
-        config.node.keys = keyring(&[random()?.into()])?;
+        let key = Key::from_slice(&random().map_err(text)?).map_err(text)?;
+        config.node.keys = Keyring::new(vec![key]).map_err(text)?;
         config.node.data_dir = Some(dir.clone());
-        if let Some(host_file) = &host_file {
-            recall(&host_file.chosen, config);
-            config.join.extend(peers_of(host_file));
+        if let Some(file) = &file {
+            recall(&file.chosen, config);
+            config.join.extend(peers_of(file));
         }
         Ok(Some(Self {
             dir,
             reserved,
-            host_file,
+            file,
             peers,
         }))
     }
 
-    /// Gets a grant if the host has none, stores it, and sets the keys and the names.
+    /// Gets credentials if the host has none, stores them, and sets the keys and the names.
     pub(crate) async fn settle(
         mut self,
         config: &mut Config,
         location: &Location,
-    ) -> Result<Settled, String> {
+    ) -> Result<Settled, NotStarted> {
+        let name = config.node.name.clone().unwrap_or_else(host_name);
         let said = roster::Host {
-            name: config
-                .node
-                .name
-                .clone()
-                .unwrap_or_else(host_name)
-                .to_string(),
+            name: name.to_string(),
             ip: location.advertise().to_string(),
             ..roster::Host::default()
         };
-        let mut host_file = match (self.host_file.take(), config.http.join_token()) {
-            (Some(host_file), _) if host_file.credentials.is_some() => host_file,
-            (begun, Some(join_token)) => {
-                self.join(begun, join_token, said, config, location).await?
+        let is_new = self.file.as_ref().is_none_or(|it| it.credentials.is_none());
+        let (mut file, token_list) = match (self.file.take(), config.http.join_token()) {
+            (Some(file), _) if !is_new => (file, None),
+            (begun, Some(token)) => {
+                let (file, token_list) = self.join(begun, token, said, config, location).await?;
+                (file, Some(token_list))
             }
             (_, None) => {
                 let config = config.clone();
-                apart(move || found(&config, said)).await?
+                (apart(move || found(&config, said)).await?, None)
             }
         };
-        let token_list = host_file
-            .credentials
-            .as_mut()
-            .and_then(|it| it.token_list.take());
-        let credentials = host_file.credentials.clone().unwrap_or_default();
-        host_file.chosen = chosen(config);
-        self.store(&host_file).await?;
+        // Only now, so that a refused line changes nothing.
+        if is_new {
+            let reserved = self.reserved.clone();
+            apart(move || reserved.renew_id().map_err(text)).await?;
+        }
+        let credentials = file.credentials.clone().unwrap_or_default();
+        file.chosen = chosen(config);
+        self.remember(&mut file, config);
+        self.store(&file).await?;
 
         if config.chosen.contains("cluster") && config.node.cluster.as_str() != credentials.cluster
         {
+            let cluster = &credentials.cluster;
             return Err(format!(
-                "this host belongs to the cluster '{}': leave out --cluster",
-                credentials.cluster
-            ));
+                "this host belongs to the cluster '{cluster}': leave out --cluster"
+            )
+            .into());
         }
         set_role(config, credentials.standing.host.is_manager)?;
-        let node = &mut config.node;
-        node.cluster = credentials
-            .cluster
-            .parse()
-            .map_err(|why| format!("the name of the cluster: {why}"))?;
+        let (node, cluster) = (&mut config.node, credentials.cluster.parse());
+        node.cluster = cluster.map_err(|why| format!("the name of the cluster: {why}"))?;
         node.name = node
             .name
             .take()
             .or_else(|| credentials.standing.host.name.parse().ok());
-        // Once the cluster exists, a manager that has lost its log must not found another.
-        node.expect = (!host_file.is_listed && !host_file.restores).then_some(1);
-        // Before the restore, this manager cannot know which keys an expelled host has.
-        if host_file.is_listed || !host_file.restores {
-            node.keys = keyring(&credentials.keys)?;
+        node.expect = file.may_found().then_some(1);
+        if !file.awaits_backup() {
+            node.keys = credentials.keyring().map_err(text)?;
         }
-        config.join = self.peers.into_iter().chain(peers_of(&host_file)).collect();
+        config.join = self.peers.into_iter().chain(peers_of(&file)).collect();
         let managers_keys = ManagersKeys::parse(&credentials.managers_key).map_err(|it| it.1)?;
         Ok(Settled {
-            host_file,
+            host_file: file,
             credentials,
             token_list,
             managers_keys,
@@ -208,89 +193,88 @@ impl Host {
     async fn join(
         &self,
         begun: Option<HostFile>,
-        join_token: &JoinToken,
-        said: roster::Host,
+        token: &JoinToken,
+        host: roster::Host,
         config: &Config,
         location: &Location,
-    ) -> Result<HostFile, String> {
-        let mut may_be_listed = begun.is_some();
-        let mut host_file =
-            begun.map_or_else(|| HostFile::new(join_token.pin.unwrap_or_default()), Ok)?;
-        self.store(&host_file).await?;
-        let mut join_request = host_file.join_request(said)?;
-        (join_request.invitation, join_request.may_rename) =
-            (join_token.secret.into(), config.node.name.is_none());
-        join_request.cluster = config
-            .chosen
-            .contains("cluster")
-            .then(|| config.node.cluster.to_string());
-        let until = Instant::now() + JOIN_MAX;
-        let credentials = loop {
-            let errors = match managers::ask(
-                &join_token.addresses,
-                &host_file.pin,
-                location.bind().ip(),
-                &join_request,
-            )
-            .await
-            {
-                Ok(credentials) => break credentials,
-                Err(errors) => errors,
-            };
-            may_be_listed |= errors
-                .iter()
-                .any(|it| it.may_pass() && !matches!(it, Error::Unreachable { .. }));
-            if errors.iter().any(Error::may_pass) && Instant::now() < until {
-                sleep(JOIN_PAUSE).await;
-                continue;
-            }
-            let (is_final, files) = (errors.iter().any(managers::is_final), self.reserved.files());
-            if is_final || !may_be_listed {
-                _ = spawn_blocking(move || files.remove(PAPERS)).await;
-            }
-            let remedy = if is_final {
-                ""
-            } else {
-                "\nrun the same line again when this host reaches a manager with a leader, or get a new one from \"dui invite\""
-            };
-            return Err(format!(
-                "cannot join: {}{remedy}",
-                managers::explain(&errors)
-            ));
+    ) -> Result<(HostFile, TokenList), NotStarted> {
+        let is_resumed = begun.is_some();
+        let mut file = begun.map_or_else(|| new_file(token.pin.unwrap_or_default()), Ok)?;
+        self.remember(&mut file, config);
+        self.store(&file).await?;
+        let wish = Wish {
+            invitation: token.secret,
+            host,
+            may_rename: config.node.name.is_none(),
+            cluster: config
+                .chosen
+                .contains("cluster")
+                .then(|| config.node.cluster.to_string()),
+            timeout: config.http.join_timeout,
         };
-        let off = Duration::from_millis(credentials.made_ms.abs_diff(now_ms()));
-        if off > CLOCK_OFF_MAX {
-            let hours = off.as_secs() / 3_600;
-            return Err(format!(
-                "cannot join: this host and the manager differ by {hours} h: set the clock that is wrong, and run the same line again"
-            ));
-        } else if off > config.node.clock_ahead_max {
-            tracing::warn!(
-                target: "dui", event = "clock_differs", by_s = off.as_secs(),
-                remedy = "set the clock of this host or of the manager: the ends of tokens and certificates depend on it",
-            );
-        }
-        host_file.managers.extend(
-            credentials
-                .token_list
-                .iter()
-                .flat_map(|it| it.managers.clone()),
+        let public_key = ca::public_key(&file.tls_key).map_err(text)?;
+        let (managers, random) = (
+            Managers::new(file.pin.clone(), None),
+            getrandom::u64().unwrap_or_default(),
         );
-        (host_file.credentials, host_file.is_listed) = (Some(credentials), true);
-        Ok(host_file)
+        let join = Join::new(now().mono, file, is_resumed, public_key, wish, random);
+        // Without `--bind`, the interface that reaches the managers may come while the join waits.
+        let source = Some(location.bind().ip()).filter(|_| config.node.bind != Place::Auto);
+        let error = match super::join::run(join, managers, source).await {
+            Ok(joined) => {
+                warn_of_clock(&joined.0, config);
+                return Ok(joined);
+            }
+            Err(error) => error,
+        };
+        if !error.keeps_file() {
+            let files = self.reserved.files();
+            _ = spawn_blocking(move || files.remove(PAPERS)).await;
+        }
+        Err(match error {
+            join::Error::TimedOut { .. } => NotStarted::unanswered(text(error)),
+            _ => text(error).into(),
+        })
+    }
+
+    /// Keeps the ways to the managers that this start knows.
+    fn remember(&self, file: &mut HostFile, config: &Config) {
+        let by_dns = config.node.discovery.iter().filter_map(|it| match it {
+            Provider::Dns(place) => Some(place),
+            _ => None,
+        });
+        let hosts = self
+            .peers
+            .iter()
+            .chain(by_dns)
+            .filter_map(|it| match &it.host {
+                dui_node::Host::Address(ip) => Some(ip.to_string()),
+                dui_node::Host::Name(name) => Some(name.clone()),
+                dui_node::Host::LinkLocal { .. } => None,
+            });
+        let urls = config.http.join_token().map_or(&[][..], |it| &it.addresses);
+        file.remember(urls, &Vec::from_iter(hosts), config.http.client_port.number);
     }
 
     /// Writes only what differs, so a full disk does not prevent a restart.
-    async fn store(&self, host_file: &HostFile) -> Result<(), String> {
-        let (files, host_file, dir) = (self.reserved.files(), host_file.clone(), self.dir.clone());
+    async fn store(&self, file: &HostFile) -> Result<(), String> {
+        let (files, file, dir) = (self.reserved.files(), file.clone(), self.dir.clone());
         let write = move |dir: &Path| {
-            if HostFile::read(dir).ok().flatten().as_ref() != Some(&host_file) {
-                host_file.write(&files)?;
+            let stored = host_file::read(dir).ok().flatten();
+            if stored.as_ref() != Some(&file) {
+                let written = files.replace(PAPERS, file.to_bytes());
+                // The renewer stores the addresses later.
+                let addresses = file.addresses.clone();
+                if stored.is_none_or(|it| HostFile { addresses, ..it } != file) {
+                    written?;
+                } else if let Err(error) = written {
+                    tracing::warn!(target: "dui", event = "storage_failed", file = PAPERS, %error);
+                }
             }
-            let derived = host_file.credentials.iter().flat_map(|it| {
+            let derived = file.credentials.iter().flat_map(|it| {
                 [
                     (CA_FILE, pem("CERTIFICATE", &it.ca)),
-                    (TOKEN_FILE, host_file.local_token() + "\n"),
+                    (TOKEN_FILE, file.local_token() + "\n"),
                 ]
             });
             for (name, text) in derived {
@@ -316,48 +300,26 @@ impl Host {
     }
 }
 
-/// The papers with which this start goes on. The error continues "data directory DIR".
-fn usable(
-    host_file: Option<HostFile>,
-    way: Option<&Way>,
-    has_cluster: bool,
-) -> Result<Option<HostFile>, String> {
-    const OTHER: &str = "belongs to another cluster: pass another --data-dir, or remove this one if that cluster no longer needs it";
-    let Some(host_file) = host_file else {
-        return if has_cluster {
-            Err(OTHER.into())
-        } else {
-            Ok(None)
-        };
-    };
-    let is_bound = host_file.is_listed || has_cluster;
-    let host = host_file.credentials.as_ref().map(|it| &it.standing.host);
-    let problem = match (way, host) {
-        (None, None) => "has a join that did not finish: run the line with \"dui join\" again",
-        (Some(Way::Join(join_token)), _)
-            if join_token.pin.is_some_and(|it| it == *host_file.pin) =>
-        {
-            match host {
-                Some(host) if host.is_manager != (join_token.kind == Kind::Manager) => {
-                    "has a node of the other role: restart it with \"dui run --data-dir\", or pass another --data-dir"
-                }
-                _ => return Ok(Some(host_file)),
-            }
-        }
-        (Some(_), _) if !is_bound => return Ok(None),
-        (Some(Way::Join(_)), _) => OTHER,
-        (Some(_), Some(host)) if !host.invitation.is_empty() => {
-            "has joined a cluster: restart its node with \"dui run --data-dir\", or pass another --data-dir for a new cluster"
-        }
-        (Some(Way::Restore(_)), _) if !host_file.restores => {
-            "has a cluster: a restore needs an empty one"
-        }
-        _ => return Ok(Some(host_file)),
-    };
-    Err(problem.into())
+fn warn_of_clock(file: &HostFile, config: &Config) {
+    let made_ms = file.credentials.as_ref().map_or(0, |it| it.made_ms);
+    let off = Duration::from_millis(made_ms.abs_diff(now().wall_ms));
+    if off > config.node.clock_ahead_max {
+        tracing::warn!(
+            target: "dui", event = "clock_differs", by_s = off.as_secs(),
+            remedy = "set the clock of this host or of the manager: the ends of tokens and certificates depend on it",
+        );
+    }
 }
 
-/// The papers of the first manager, which grants them to itself.
+fn new_file(pin: [u8; 16]) -> Result<HostFile, String> {
+    Ok(HostFile::new(
+        random().map_err(text)?,
+        new_key().map_err(text)?,
+        pin,
+    ))
+}
+
+/// The file of the first manager.
 fn found(config: &Config, said: roster::Host) -> Result<HostFile, String> {
     let saved = match &config.http.way {
         Some(Way::Restore(Some(path))) => read_secrets(path)?,
@@ -366,30 +328,21 @@ fn found(config: &Config, said: roster::Host) -> Result<HostFile, String> {
             ..Credentials::default()
         },
     };
-    let has_saved_secrets = saved.secrets.is_some();
-    let secrets = saved.secrets.map_or_else(Secrets::generate, Ok)?;
-    let host_file = HostFile::new(digest(secrets.ca()))?;
-    let host = roster::Host {
-        id: id_of(&host_file.secret),
-        is_manager: true,
-        joined_ms: now_ms(),
-        ..said
-    };
-    let key = TlsKey::read(&host_file.tls_key)?.public();
-    Ok(HostFile {
-        credentials: Some(secrets.credentials(
-            saved.cluster,
-            Standing {
-                host,
-                ..saved.standing
-            },
-            &key,
-            config.http.certificate_life,
-        )?),
+    let mut file = HostFile {
         restores: matches!(config.http.way, Some(Way::Restore(_))),
-        has_saved_secrets,
-        ..host_file
-    })
+        has_saved_secrets: saved.secrets.is_some(),
+        ..new_file([0; 16])?
+    };
+    let new_secrets = || ca::found(random().map_err(text)?, new_key().map_err(text)?).map_err(text);
+    let issuer = Issuer {
+        secrets: saved.secrets.map_or_else(new_secrets, Ok)?,
+        cluster: saved.cluster,
+        certificate_life: config.http.certificate_life,
+        sign,
+    };
+    let public_key = ca::public_key(&file.tls_key).map_err(text)?;
+    let founded = file.found(&issuer, saved.standing, said, public_key, now().wall_ms);
+    founded.map(|()| file).map_err(text)
 }
 
 fn refuse_own_keys(config: &Config) -> Result<(), String> {
@@ -474,12 +427,9 @@ fn recall(
     }
 }
 
-fn peers_of(host_file: &HostFile) -> impl Iterator<Item = PeerPlace> {
-    let own = id_of(&host_file.secret);
-    let others = host_file.managers.iter().filter(move |it| it.id != own);
-    others
-        .filter_map(roster::Host::peer_address)
-        .map(PeerPlace::from)
+fn peers_of(file: &HostFile) -> impl Iterator<Item = PeerPlace> {
+    let addresses = file.other_managers().filter_map(roster::Host::peer_address);
+    addresses.map(PeerPlace::from)
 }
 
 pub(super) fn host_name() -> NodeName {
@@ -489,8 +439,8 @@ pub(super) fn host_name() -> NodeName {
     name.unwrap_or_else(|| "host".parse().expect("it is a name"))
 }
 
-fn now_ms() -> u64 {
-    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
+fn text(error: impl ToString) -> String {
+    error.to_string()
 }
 
 async fn apart<T: Send + 'static>(

@@ -6,10 +6,11 @@ use std::time::Duration;
 use dui_core::NodeId;
 use dui_kv::roster::{Edit, Host, Invitation, Patch, Refused, Roster, Standing, TokenList, World};
 use dui_kv::{AuthError, Change, Level, Store};
+use dui_trust::expulsion;
+use dui_trust::rollout::Progress;
 use prost::Message;
 use tokio::time::{Instant, timeout_at};
 
-use super::spread::Progress;
 use crate::clock;
 use crate::consistent::Place;
 use crate::service::access::Service;
@@ -35,7 +36,7 @@ pub enum Wish {
 
 #[derive(Clone, Message)]
 pub(in crate::service) struct Ask {
-    #[prost(oneof = "Edit", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "Edit", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
     edit: Option<Edit>,
     #[prost(enumeration = "Wish", tag = "15")]
     wish: i32,
@@ -101,22 +102,9 @@ impl Service {
         let (patch, mut answer) = (roster.decide(edit, &world)?, Answer::default());
         if let (Edit::Expel(target), Some(group)) = (edit, group) {
             answer.expelled = roster.named(target, &world)?.into_iter().cloned().collect();
-            let goes = |id: &NodeId| {
-                answer
-                    .expelled
-                    .iter()
-                    .any(|it| it.is_manager && it.node == id.to_string())
-            };
-            let voters = group.watch_status().status().voters;
-            if state.election().is_some_and(|it| goes(&it.leader)) {
-                let why = "this manager leads: run \"dui leader move\" first";
-                return Err(Refused::new("forget_self", why));
-            } else if voters.iter().any(goes)
-                && voters.iter().filter(|id| is_live(id) && !goes(id)).count() <= voters.len() / 2
-            {
-                let why = "the other voters that are alive would be no majority: start the missing ones first";
-                return Err(Refused::new("no_quorum", why));
-            }
+            let voters = Vec::from_iter(group.watch_status().status().voters);
+            let leader = state.election().map(|it| it.leader);
+            expulsion::check(&answer.expelled, leader, &voters, is_live)?;
         }
         Ok((patch, answer))
     }
@@ -127,6 +115,10 @@ impl Service {
         let mut decided = self.decide(&roster, edit);
         if let Ok((Some(patch), _)) = &decided {
             let change = patch.to_change();
+            let _turn = match edit {
+                Edit::Visit(_) => self.state().spread.visits.acquire().await.ok(),
+                _ => None,
+            };
             let again = |store: &Store, change: &mut Change| {
                 decided = self.decide(store.roster(), edit);
                 let patch = decided.as_ref().ok().and_then(|it| it.0.as_ref());
@@ -189,7 +181,7 @@ impl Answer {
                 };
                 self.hosts = roster.hosts().filter(shares).cloned().collect();
             }
-            Edit::AddToken(_) | Edit::RevokeToken(_) | Edit::Advance(_) => {}
+            Edit::AddToken(_) | Edit::RevokeToken(_) | Edit::Advance(_) | Edit::Retire(_) => {}
         }
         self
     }

@@ -6,6 +6,4 @@ pub(super) mod spread;
 
 pub(super) use call::Ask;
 pub use call::{Answer, Wish};
-pub use rollout::QUERY;
 pub(crate) use rollout::roll_out;
-pub use spread::Progress;

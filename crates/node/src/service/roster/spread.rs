@@ -1,23 +1,27 @@
-//! Spread: what the leader knows about how far the token list has come.
+//! Spread: what the leader's rollout shares with the requests for the roster.
 
-use prost::Message;
-use tokio::sync::{Notify, watch};
+use dui_trust::rollout::{Edition, Progress};
+use tokio::sync::{Notify, Semaphore, watch};
 
-#[derive(Default)]
+/// Patches commit one at a time, and hold up all other writes. With this many in the queue, clients
+/// still get their turn while hundreds of hosts join.
+const VISITS_MAX: usize = 2;
+
 pub(crate) struct Spread {
     /// The roster has changed.
     pub(super) changed: Notify,
     /// The edition of a token list, and who lacks it.
-    pub(super) progress: watch::Sender<([u8; 32], Progress)>,
+    pub(super) progress: watch::Sender<(Edition, Progress)>,
+    /// A visit needs a permit to change the roster.
+    pub(super) visits: Semaphore,
 }
 
-/// The names of the members that have not confirmed the present token list.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct Progress {
-    /// Those that are alive.
-    #[prost(string, repeated, tag = "1")]
-    pub waiting: Vec<String>,
-    /// Those that have failed. They may be cut off, and still serve clients.
-    #[prost(string, repeated, tag = "2")]
-    pub absent: Vec<String>,
+impl Default for Spread {
+    fn default() -> Self {
+        Self {
+            changed: Notify::new(),
+            progress: watch::Sender::default(),
+            visits: Semaphore::new(VISITS_MAX),
+        }
+    }
 }

@@ -1,11 +1,13 @@
 //! Messages: what a host and a manager say to each other. Both have secrets, and so no `Debug`.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
+use dui_core::{Key, KeyError, Keyring};
 use dui_kv::roster::{Host, Standing, TokenList};
 use prost::Message;
 
-use super::secrets::Secrets;
+use crate::certificate::Validity;
+use crate::secrets::Secrets;
 
 /// A host asks for its keys and a certificate.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -17,7 +19,7 @@ pub struct JoinRequest {
     /// The first time: the secret of an invitation.
     #[prost(bytes = "vec", tag = "2")]
     pub invitation: Vec<u8>,
-    /// Later: the seal of the last grant.
+    /// Later: the seal of the last credentials.
     #[prost(bytes = "vec", tag = "3")]
     pub seal: Vec<u8>,
     /// The public key for the certificate.
@@ -67,27 +69,20 @@ pub struct Credentials {
     pub token_list: Option<TokenList>,
 }
 
-impl Secrets {
-    pub fn credentials(
-        &self,
-        cluster: String,
-        standing: Standing,
-        tls_key: &[u8],
-        life: Duration,
-    ) -> Result<Credentials, String> {
-        let is_manager = standing.host.is_manager;
-        Ok(Credentials {
-            cluster,
-            seal: self.seal(&standing),
-            keys: self.cluster_keys(standing.step),
-            managers_key: self.managers_key(is_manager),
-            ca: self.ca.clone(),
-            certificate: self.certificate(&standing.host, tls_key, life)?,
-            life_ms: life.as_millis() as u64,
-            made_ms: UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64,
-            secrets: is_manager.then(|| self.clone()),
-            token_list: None,
-            standing,
-        })
+impl Credentials {
+    pub fn validity(&self) -> Validity {
+        Validity {
+            made_ms: self.made_ms,
+            life: Duration::from_millis(self.life_ms),
+        }
+    }
+
+    pub fn keyring(&self) -> Result<Keyring, KeyError> {
+        let keys = self.keys.iter().map(|it| Key::from_slice(it));
+        keys.collect::<Result<_, _>>().and_then(Keyring::new)
+    }
+
+    pub(crate) fn is_confirmed(&self) -> bool {
+        self.token_list.is_some()
     }
 }

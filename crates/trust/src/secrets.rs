@@ -3,10 +3,9 @@
 use std::fmt::Write;
 
 use constant_time_eq::constant_time_eq;
+use dui_core::ManagersKeys;
 use dui_kv::roster::{Standing, keys_at};
-use dui_node::core::ManagersKeys;
 use prost::Message;
-use ring::rand::{SystemRandom, generate};
 
 /// The secret of an invitation is this many random bytes, and then their tag.
 const RANDOM_BYTES: usize = 12;
@@ -16,18 +15,13 @@ const RANDOM_BYTES: usize = 12;
 #[prost(skip_debug)]
 pub struct Secrets {
     #[prost(bytes = "vec", tag = "1")]
-    pub(super) root: Vec<u8>,
+    pub(crate) root: Vec<u8>,
     /// PKCS #8.
     #[prost(bytes = "vec", tag = "2")]
-    pub(super) ca_key: Vec<u8>,
+    pub(crate) ca_key: Vec<u8>,
     /// The certificate of the authority, as DER.
     #[prost(bytes = "vec", tag = "3")]
-    pub(super) ca: Vec<u8>,
-}
-
-pub fn random() -> Result<[u8; 32], String> {
-    let bytes = generate(&SystemRandom::new()).map_err(|_| "the system gives no randomness")?;
-    Ok(bytes.expose())
+    pub(crate) ca: Vec<u8>,
 }
 
 pub fn digest(bytes: &[u8]) -> [u8; 16] {
@@ -47,6 +41,18 @@ pub fn id_of(bytes: &[u8]) -> String {
     })
 }
 
+/// A message behind its [`digest`], as the files of a host have it.
+pub(crate) fn with_check(message: &impl Message) -> Vec<u8> {
+    let bytes = message.encode_to_vec();
+    [&digest(&bytes)[..], &bytes].concat()
+}
+
+/// The inverse of [`with_check`].
+pub(crate) fn verified<M: Message + Default>(bytes: &[u8]) -> Option<M> {
+    let (check, body) = bytes.split_first_chunk()?;
+    (*check == digest(body)).then(|| M::decode(body).ok())?
+}
+
 impl Secrets {
     pub fn ca(&self) -> &[u8] {
         &self.ca
@@ -57,7 +63,7 @@ impl Secrets {
     }
 
     /// The cluster keys at a step of the rotation. One says nothing about the next.
-    pub fn cluster_keys(&self, step: u64) -> Vec<Vec<u8>> {
+    pub(crate) fn cluster_keys(&self, step: u64) -> Vec<Vec<u8>> {
         let key = |number: u64| {
             self.derived("dui cluster key", &number.to_be_bytes())
                 .into()
@@ -66,7 +72,7 @@ impl Secrets {
     }
 
     /// The text of the managers' key file for a node with this role.
-    pub(super) fn managers_key(&self, is_manager: bool) -> String {
+    pub(crate) fn managers_key(&self, is_manager: bool) -> String {
         let private = ManagersKeys::private_line(&self.derived("dui managers' key", &[]));
         match is_manager {
             true => private.to_string(),
@@ -77,24 +83,24 @@ impl Secrets {
     }
 
     /// The secret of an invitation. With the tag, a guess costs one hash, and never reaches the leader.
-    pub(super) fn invitation(&self, random: &[u8]) -> [u8; 20] {
+    pub fn invitation(&self, random: &[u8]) -> [u8; 20] {
         let (mut secret, random) = ([0; 20], &random[..RANDOM_BYTES]);
         secret.copy_from_slice(&[random, &self.derived("dui invitation", random)].concat()[..20]);
         secret
     }
 
     /// The id of the invitation, if this cluster has made it.
-    pub(super) fn invitation_id(&self, secret: &[u8]) -> Option<String> {
+    pub fn invitation_id(&self, secret: &[u8]) -> Option<String> {
         let is_ours = constant_time_eq(&self.invitation(secret.get(..RANDOM_BYTES)?), secret);
         is_ours.then(|| id_of(secret)[..16].into())
     }
 
-    pub(super) fn seal(&self, standing: &Standing) -> Vec<u8> {
+    pub(crate) fn seal(&self, standing: &Standing) -> Vec<u8> {
         let bytes = standing.encode_to_vec();
         [&self.derived("dui seal", &bytes)[..], &bytes].concat()
     }
 
-    pub fn unseal(&self, seal: &[u8]) -> Option<Standing> {
+    pub(crate) fn unseal(&self, seal: &[u8]) -> Option<Standing> {
         let (tag, bytes) = seal.split_first_chunk::<32>()?;
         constant_time_eq(tag, &self.derived("dui seal", bytes))
             .then(|| Standing::decode(bytes).ok())?

@@ -12,9 +12,10 @@ use std::str::FromStr;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
-use super::secrets::digest;
-use crate::access::auth::TOKEN_START;
+use crate::secrets::digest;
 
+/// An API token that the cluster keeps begins so. One of `dui token generate` has no dot.
+pub const TOKEN_START: &str = "duit.";
 const START: &str = "dui1.";
 const CHARS_MAX: usize = 2_048;
 const CHECK_BYTES: usize = 4;
@@ -152,7 +153,7 @@ impl fmt::Debug for JoinToken {
 mod tests {
     use super::*;
 
-    fn join_token(addresses: &[&str]) -> JoinToken {
+    fn leading_to(addresses: &[&str]) -> JoinToken {
         let addresses = addresses.iter().map(|it| (*it).into()).collect();
         JoinToken {
             kind: Kind::Manager,
@@ -163,23 +164,23 @@ mod tests {
     }
 
     #[test]
-    fn a_ticket_fits_on_a_line_and_survives_a_mail() {
-        assert!(format!("dui join {}", join_token(&["https://10.0.0.7:7777"]).text()).len() < 80);
-        let join_token = join_token(&[
+    fn a_token_fits_on_a_line_and_survives_a_mail() {
+        assert!(format!("dui join {}", leading_to(&["https://10.0.0.7:7777"]).text()).len() < 80);
+        let token = leading_to(&[
             "https://10.0.0.7:7777",
             "https://[fd00::7]:1",
             "http://db.example:80",
         ]);
-        let text = join_token.text();
+        let text = token.text();
         assert_eq!(
             format!(" {}\r\n {}\n", &text[..40], &text[40..]).parse(),
-            Ok(join_token)
+            Ok(token)
         );
     }
 
     #[test]
     fn each_cut_and_each_wrong_character_is_noticed() {
-        let text = join_token(&["https://10.0.0.7:7777", "https://10.0.0.8:7777"]).text();
+        let text = leading_to(&["https://10.0.0.7:7777", "https://10.0.0.8:7777"]).text();
         for at in START.len()..text.len() {
             assert_eq!(text[..at].parse::<JoinToken>(), Err(BadJoinToken::Damaged));
             for wrong in ('!'..='~').filter(|it| !text[at..].starts_with(*it)) {
