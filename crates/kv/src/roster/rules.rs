@@ -8,6 +8,8 @@ use super::state::Roster;
 
 const TOKENS_MAX: usize = 1_000;
 const TOKEN_BYTES_MAX: usize = 1 << 20;
+/// A week: no clock stays wrong for so long.
+const DOUBT_MS: u64 = 7 * 86_400_000;
 const INVITATIONS_MAX: usize = 10_000;
 const HOSTS_MAX: usize = 20_000;
 /// The shortest beginning of an id that stands for it.
@@ -206,7 +208,7 @@ impl Roster {
     }
 
     fn add_token(&self, new: &Token, now_ms: u64, patch: &mut Patch) -> Result<(), Refused> {
-        let (valid, expired): (Vec<_>, Vec<_>) =
+        let (valid, mut expired): (Vec<_>, Vec<_>) =
             self.tokens.values().partition(|it| it.is_valid(now_ms));
         if let Some(old) = valid.iter().find(|it| it.name == new.name) {
             let why = "a token has this name: choose another, or revoke that token first";
@@ -214,16 +216,30 @@ impl Roster {
                 .then_some(())
                 .ok_or(Refused::new("token_exists", why));
         }
-        let bytes: usize = valid.iter().map(|it| it.line.len()).sum();
-        if valid.len() >= TOKENS_MAX || bytes + new.line.len() > TOKEN_BYTES_MAX {
-            let why = format!(
-                "a cluster has at most {TOKENS_MAX} tokens, of 1 MiB together: revoke some"
-            );
-            return Err(Refused::new("roster_full", why));
+        // A token may only seem expired, because this clock is ahead. So it stays while there is room,
+        // unless the clock at a much earlier creation was past its end too.
+        let creations = self.tokens.values().map(|it| it.created_ms);
+        let earlier = creations
+            .filter(|it| it.saturating_add(DOUBT_MS) <= now_ms)
+            .max();
+        let ended = expired.extract_if(.., |it| {
+            it.name == new.name || !it.is_valid(earlier.unwrap_or(0))
+        });
+        patch.removed_tokens.extend(ended.map(|it| it.name.clone()));
+        expired.sort_by_key(|it| it.expires_ms);
+        let mut count = valid.len() + expired.len();
+        let mut bytes: usize = valid.iter().chain(&expired).map(|it| it.line.len()).sum();
+        let mut spare = expired.into_iter();
+        while count >= TOKENS_MAX || bytes + new.line.len() > TOKEN_BYTES_MAX {
+            let first = spare.next().ok_or_else(|| {
+                let why = format!(
+                    "a cluster has at most {TOKENS_MAX} tokens, of 1 MiB together: revoke some"
+                );
+                Refused::new("roster_full", why)
+            })?;
+            (count, bytes) = (count - 1, bytes - first.line.len());
+            patch.removed_tokens.push(first.name.clone());
         }
-        patch
-            .removed_tokens
-            .extend(expired.iter().map(|it| it.name.clone()));
         patch.tokens.push(Token {
             created_ms: now_ms,
             expires_ms: new.expires_ms.map(|life| now_ms.saturating_add(life)),

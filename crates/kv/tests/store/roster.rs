@@ -253,6 +253,29 @@ fn tokens_have_one_name_each_and_a_limit_until_they_expire() {
 }
 
 #[test]
+fn a_clock_that_is_ahead_deletes_no_token_while_there_is_room() {
+    let mut leader = Leader::default();
+    let mut create = |now_ms, name: &str, life_ms| {
+        leader.now_ms = now_ms;
+        let token = Token {
+            name: name.into(),
+            line: "x".repeat(300_000),
+            created_ms: 0,
+            expires_ms: Some(life_ms),
+        };
+        leader.edit(Edit::AddToken(token)).unwrap();
+        let tokens = &leader.store.roster().token_list().tokens;
+        Vec::from_iter(tokens.iter().map(|it| it.name.clone()))
+    };
+    create(0, "long", 500);
+    create(0, "short", 50);
+    assert_eq!(create(9_000, "new", 50), ["long", "new", "short"]);
+    assert_eq!(create(9_000, "newer", 50), ["long", "new", "newer"]);
+    assert_eq!(create(700_000_000, "late", 50), ["late", "new", "newer"]);
+    assert_eq!(create(1_400_000_000, "last", 50), ["last", "late"]);
+}
+
+#[test]
 fn the_name_of_an_expelled_host_hides_no_member() {
     let mut leader = Leader::founded();
     let [_, thief] = ["ann", "thief"].map(|it| {
