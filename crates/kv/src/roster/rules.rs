@@ -81,6 +81,8 @@ pub struct World<'a> {
     pub now_ms: u64,
     /// Whether the node with this id is a live member.
     pub is_live: &'a dyn Fn(&str) -> bool,
+    /// The nodes that an operator has forgotten. Only [`Roster::namesakes`] matter.
+    pub forgotten: &'a [String],
 }
 
 /// Why an edit has changed nothing.
@@ -160,7 +162,14 @@ impl Roster {
         Ok((patch != Patch::default()).then_some(Patch { revision, ..patch }))
     }
 
+    /// The hosts whose name a new host would like to have.
+    pub fn namesakes<'a>(&'a self, visit: &'a Visit) -> impl Iterator<Item = &'a Host> {
+        let all = visit.may_rename.then(|| self.hosts()).into_iter().flatten();
+        all.filter(|it| it.name == visit.host.name)
+    }
+
     /// The rows of one host. A worker has several if its directory was wiped, and it has joined again.
+    /// If one of those is live, the operator must choose: it may be a new machine at an old address.
     pub fn named(
         &self,
         Target { text, node }: &Target,
@@ -179,7 +188,7 @@ impl Roster {
         }
         let (gone, found): (Vec<_>, Vec<_>) =
             meant.into_iter().partition(|it| self.is_expelled(&it.id));
-        let live = found.iter().filter(|it| (world.is_live)(&it.node)).count();
+        let is_down = |it: &Host| !it.is_manager && !(world.is_live)(&it.node);
         match found[..] {
             [] if gone.is_empty() => {
                 let why = "no host has this name or id: see \"dui invite hosts\". A member that is not there runs with the key of another host";
@@ -187,16 +196,19 @@ impl Roster {
             }
             [] => Ok(gone),
             [_] => Ok(found),
-            [first, ..]
-                if live < 2 && found.iter().all(|it| it.ip == first.ip && !it.is_manager) =>
-            {
-                Ok(found)
-            }
+            [first, ..] if found.iter().all(|it| it.ip == first.ip && is_down(it)) => Ok(found),
             _ => {
+                let state = |it: &Host| {
+                    if (world.is_live)(&it.node) {
+                        "alive"
+                    } else {
+                        "down"
+                    }
+                };
                 let some = found
                     .iter()
                     .take(8)
-                    .map(|it| format!("{} at {}", it.id, it.ip));
+                    .map(|it| format!("{} at {} ({})", it.id, it.ip, state(it)));
                 let some = some.collect::<Vec<_>>().join(", ");
                 let why = format!(
                     "{} hosts match: pass the id of one, and see \"dui invite hosts\": {some}",
@@ -378,7 +390,8 @@ impl Roster {
                 && !it.node.is_empty()
                 && !(world.is_live)(&it.node)
         };
-        if visit.may_rename && self.hosts().any(|it| it.name == name && !is_replaced(it)) {
+        let keeps_name = |it: &Host| !is_replaced(it) && !world.forgotten.contains(&it.node);
+        if self.namesakes(visit).any(keeps_name) {
             name.truncate(name.floor_char_boundary(STEM_BYTES_MAX));
             name = format!("{name}-{:.6}", said.id);
         }

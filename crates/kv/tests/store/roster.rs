@@ -54,7 +54,8 @@ impl Leader {
             &edit,
             &World {
                 now_ms: self.now_ms,
-                is_live: &|_| false,
+                is_live: &|node| node == "live",
+                forgotten: &[],
             },
         );
         if let Some(patch) = decided.map_err(|it| format!("{}: {}", it.code, it.why))? {
@@ -186,6 +187,21 @@ fn a_name_means_all_joins_of_one_host_but_never_two_hosts() {
         refused(leader.returns(&standing), "expelled");
     }
     refused(leader.joins(host("again"), "any"), "revoked");
+}
+
+#[test]
+fn a_name_never_means_both_a_dead_host_and_a_live_one_at_its_address() {
+    let mut leader = Leader::founded();
+    for node in ["dead", "live"] {
+        let web = Host {
+            name: "web".into(),
+            ip: "a".into(),
+            node: node.into(),
+            ..host(node)
+        };
+        leader.joins(web, "any").unwrap();
+    }
+    refused(leader.expel("web"), "dead at a (down), live at a (alive)");
 }
 
 #[test]
@@ -369,10 +385,11 @@ fn a_new_host_keeps_its_name_only_in_the_place_of_a_lost_one() {
             "any",
         )
         .unwrap();
-    for (ip, is_live, name) in [
-        ("ann", false, "ann"),
-        ("ann", true, "ann-new"),
-        ("other", false, "ann-new"),
+    for (ip, is_live, forgotten, name) in [
+        ("ann", false, "", "ann"),
+        ("ann", true, "", "ann-new"),
+        ("other", false, "", "ann-new"),
+        ("other", false, "lost", "ann"),
     ] {
         let host = Host {
             id: "new".into(),
@@ -389,6 +406,7 @@ fn a_new_host_keeps_its_name_only_in_the_place_of_a_lost_one() {
         let world = World {
             now_ms: 0,
             is_live: &|_| is_live,
+            forgotten: &[forgotten.into()],
         };
         let patch = leader
             .store

@@ -248,6 +248,7 @@ impl Cluster {
         let world = World {
             now_ms: self.now(place).wall_ms,
             is_live: &|node| state(node) == Some(MemberState::Alive),
+            forgotten: &[],
         };
         let patch = roster.decide(edit, &world)?;
         Ok(patch.map_or(roster.clone(), |it| roster.patched(it).unwrap().into()))

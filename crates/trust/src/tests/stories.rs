@@ -18,6 +18,7 @@ fn after(roster: &Arc<Roster>, edit: &Edit) -> Arc<Roster> {
     let world = World {
         now_ms: 0,
         is_live: &|_| false,
+        forgotten: &[],
     };
     let patch = roster.decide(edit, &world).unwrap();
     patch.map_or(roster.clone(), |it| roster.patched(it).unwrap().into())

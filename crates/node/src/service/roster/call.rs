@@ -81,14 +81,19 @@ impl Service {
     #[doc(hidden)]
     pub fn roster_here(&self, edit: &Edit) -> Option<Answer> {
         let roster = self.copy().ok()?.roster().clone();
-        Some(match self.decide(&roster, edit) {
+        Some(match self.decide(&roster, edit, &[]) {
             Ok((None, answer)) => answer.completed(&roster, edit),
             Ok((Some(patch), answer)) => answer.completed(&roster.patched(patch)?, edit),
             Err(refused) => refused.into(),
         })
     }
 
-    fn decide(&self, roster: &Roster, edit: &Edit) -> Result<(Option<Patch>, Answer), Refused> {
+    fn decide(
+        &self,
+        roster: &Roster,
+        edit: &Edit,
+        forgotten: &[String],
+    ) -> Result<(Option<Patch>, Answer), Refused> {
         let group = self.node().managers.group();
         let state = group
             .as_ref()
@@ -98,6 +103,7 @@ impl Service {
         let world = World {
             now_ms: clock::wall_ms(),
             is_live: &|node| node.parse().is_ok_and(|id| is_live(&id)),
+            forgotten,
         };
         let (patch, mut answer) = (roster.decide(edit, &world)?, Answer::default());
         if let (Edit::Expel(target), Some(group)) = (edit, group) {
@@ -109,10 +115,30 @@ impl Service {
         Ok((patch, answer))
     }
 
+    async fn forgotten_namesakes(
+        &self,
+        roster: &Roster,
+        edit: &Edit,
+    ) -> Result<Vec<String>, Error> {
+        let mut nodes: Vec<_> = match edit {
+            Edit::Visit(visit) => roster.namesakes(visit).map(|it| it.node.clone()).collect(),
+            _ => Vec::new(),
+        };
+        if nodes.is_empty() {
+            return Ok(nodes);
+        }
+        let asked = self.node().core.ask(move |peer, _| {
+            nodes.retain(|it| it.parse().is_ok_and(|id| peer.is_forgotten(id)));
+            nodes
+        });
+        asked.await.map_err(|_| Error::Stopped)
+    }
+
     /// Returns the roster after the edit.
     async fn edit(&self, roster: Arc<Roster>, edit: &Edit) -> Result<(Arc<Roster>, Answer), Error> {
+        let forgotten = self.forgotten_namesakes(&roster, edit).await?;
         // A patch holds up all other writes, and most visits need none.
-        let mut decided = self.decide(&roster, edit);
+        let mut decided = self.decide(&roster, edit, &forgotten);
         if let Ok((Some(patch), _)) = &decided {
             let change = patch.to_change();
             let _turn = match edit {
@@ -120,7 +146,7 @@ impl Service {
                 _ => None,
             };
             let again = |store: &Store, change: &mut Change| {
-                decided = self.decide(store.roster(), edit);
+                decided = self.decide(store.roster(), edit, &forgotten);
                 let patch = decided.as_ref().ok().and_then(|it| it.0.as_ref());
                 *change = patch.ok_or(Error::NotLeader)?.to_change();
                 Ok(())
