@@ -169,15 +169,21 @@ async fn welcome(
 
 async fn greet(at: SocketAddr, mut backup: Option<Saved>, is_service: bool) -> Result<(), Failure> {
     let client = ask::client_at(&[at.to_string()], &Address::default(), None)?;
-    // The same line restarts the node, also if the file is gone by then.
-    if backup
-        .take_if(|_| Home::at(Some(at)).is_some_and(|it| !awaits_backup(&it.dir)))
-        .is_some()
-    {
-        stderr::write("dui: this data directory is restored already, so the backup is not read\n");
-    }
-    if let Some(it) = &backup {
-        backup::restore_at(&client, &it.file, it.no_shared).await?;
+    if let Some(saved) = &backup {
+        let dir = Home::at(Some(at)).map(|it| it.dir);
+        let awaits = dir.as_deref().map(awaits_backup).transpose();
+        // The same line restarts the node, also if the file is gone by then.
+        if awaits.map_err(Failure::failed)? != Some(false) {
+            backup::restore_at(&client, &saved.file, saved.no_shared).await?;
+            if !saved.has_secrets {
+                stderr::write(shut_out(dir, is_service).as_str());
+            }
+        } else {
+            stderr::write(
+                "dui: this data directory is restored already, so the backup is not read\n",
+            );
+            backup = None;
+        }
     }
     let printed = loop {
         match lines(&client, backup.as_ref(), is_service).await {
@@ -191,6 +197,27 @@ async fn greet(at: SocketAddr, mut backup: Option<Saved>, is_service: bool) -> R
         stderr::write(Text::line(line).as_str());
     }
     Ok(())
+}
+
+/// What a restore without `--secrets` means. It is right after a theft or a migration, and otherwise a slip.
+fn shut_out(dir: Option<PathBuf>, is_service: bool) -> Text {
+    let dir = dir.unwrap_or_else(|| "its data directory".into());
+    let stop = if is_service {
+        "stop dui.service"
+    } else {
+        "stop this node"
+    };
+    let lines = [
+        "dui: without --secrets, this cluster has new secrets. If the backup is of a cluster of \"dui init\",",
+        "all its hosts are shut out, its clients do not trust the new CA, and its admin tokens are revoked.",
+        "If you have the file of \"dui backup --secrets\", and no manager was stolen, go back now:",
+        &format!(
+            "    {stop}, remove {}, and run this line again with --secrets FILE",
+            dir.display()
+        ),
+        "Otherwise, let each host join again with an empty data directory, and give clients \"dui tls ca\".",
+    ];
+    lines.into_iter().map(Text::line).collect()
 }
 
 async fn lines(client: &Client, restored: Option<&Saved>, is_service: bool) -> Result<Text, Error> {
@@ -223,11 +250,16 @@ async fn lines(client: &Client, restored: Option<&Saved>, is_service: bool) -> R
         ));
         text.push(Text::line("    dui backup --secrets dui.secrets"));
     }
-    if restored.is_some() {
+    if let Some(saved) = restored {
         let notes = [
             "The backup is restored. It has no services: repeat \"dui service register\" on lost hosts.",
             "The tokens are those of the backup: see \"dui token list\", and revoke again what you had",
-            "revoked since. If a worker does not return by itself, run the line for workers there.",
+            match saved.has_secrets {
+                true => {
+                    "revoked since. If a worker does not return by itself, run the line for workers there."
+                }
+                false => "revoked since. Run one of the lines above on each other host.",
+            },
         ];
         text.push(notes.into_iter().map(Text::line).collect());
     }
