@@ -46,6 +46,8 @@ mod server;
 mod services;
 mod shared;
 #[doc(hidden)]
+pub mod tasks;
+#[doc(hidden)]
 pub mod trust;
 mod ui;
 mod wakers;
@@ -55,7 +57,6 @@ pub use access::auth::{BadLine, BadPrefixes, BadToken, Role, Token, Tokens, Unkn
 pub use app::{App, Settings, WATCHERS_MAX};
 #[doc(hidden)]
 pub use consul::files::ConsulFiles;
-pub use control::cluster::tell_status;
 pub use control::doctor::diagnosis;
 pub use log_limit::LogLimit;
 pub use routes::{client_router, health_router};
@@ -64,3 +65,5 @@ pub use server::serve::{serve, serve_moving};
 pub use server::tls::{BadTls, Tls};
 pub use services::access::service_prefix;
 pub use shared::TTL_MAX;
+#[doc(inline)]
+pub use tasks::tell_status;

@@ -130,6 +130,7 @@ mod rotation;
 mod server;
 mod shared;
 mod start;
+mod tasks;
 
 // For the binary `dui`. None of this is promised.
 #[doc(hidden)]

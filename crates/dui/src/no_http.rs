@@ -41,6 +41,8 @@ pub(crate) async fn check_files(_: &Config) -> Result<(), String> {
 
 pub(crate) struct Opened;
 
+pub(crate) type Guarded = Http;
+
 pub(crate) struct Http {
     pub(crate) is_enrolled: bool,
     node: Handle,

@@ -8,18 +8,16 @@ use dui_node::kv::Limits;
 use dui_node::{Handle, HostIp, Node, Provider, StartError};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, OptionFuture};
-use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tracing::field::display;
 
 use crate::address::locate;
-use crate::backup::schedule::Schedule;
 use crate::config::Config;
 use crate::error::{Error, NotStarted};
 use crate::reload::Reloader;
 use crate::rotation::Rotation;
 use crate::server::{LAST_WRITE, Server};
-use crate::{catalog, http};
+use crate::{catalog, http, tasks};
 
 /// The target of the log events that `dui run` shows at every level.
 pub const ALWAYS: &str = "dui::always";
@@ -110,7 +108,8 @@ async fn start(mut config: Config, bind: &mut Option<HostIp>) -> Result<Server, 
     let mut reloader = Reloader::new(handle.clone());
     key_file.follow(&handle, &mut reloader);
     managers_key_file.follow(&handle, &mut reloader);
-    let http = http.guard(&config, host, &handle, &mut reloader).await?;
+    let mut http = http.guard(&config, host, &handle, &mut reloader).await?;
+    let backups = tasks::spawn(&config, &handle, &mut http);
 
     let node = launch.go();
     let own_ports = ports.iter().map(|(_, at)| at.port()).collect();
@@ -125,10 +124,6 @@ async fn start(mut config: Config, bind: &mut Option<HostIp>) -> Result<Server, 
         }
     };
     let http = http.serve(&node, &catalog.services);
-    let mut backups = JoinSet::new();
-    if let Some(schedule) = Schedule::of(&config) {
-        backups.spawn(schedule.run(handle.clone(), http.backup_metrics()));
-    }
 
     let at = |what: &str| Some(ports.iter().find(|(name, _)| *name == what)?.1);
     for (port, wanted) in config.tcp_ports().chain([("peer", config.node.peer_port)]) {

@@ -49,6 +49,7 @@ mod shared;
 mod sleepers;
 mod storage;
 mod streams;
+mod tasks;
 mod timeline;
 mod timings;
 

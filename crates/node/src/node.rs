@@ -20,7 +20,7 @@ use crate::event_loop::driver::Driver;
 use crate::event_loop::moving::Home;
 use crate::event_loop::shell::{DataDir, Shell};
 use crate::handle::Handle;
-use crate::health::{self, HealthService, Monitor};
+use crate::health::{HealthService, Monitor};
 use crate::history::History;
 use crate::host::host_ip::without_zone;
 use crate::host::interfaces::Watch;
@@ -31,17 +31,16 @@ use crate::kit::Kit;
 use crate::limits::budget::Budget;
 use crate::location::follow::Follower;
 use crate::location::{Location, Rules};
-use crate::managers::serving::seek_heirs;
 use crate::managers::{ManagersState, RaftService, Runner};
 use crate::options::{CLOCK_AHEAD_MAX_MIN, Options};
+use crate::own::managers_keys;
 use crate::own::tags::check_tags;
-use crate::own::{managers_keys, own_keys, own_tags};
 use crate::query::{Desk, QueryService};
 use crate::rpc::{Prover, RpcClient, RpcServer, runs_at};
 use crate::storage::small_files::SmallFiles;
 use crate::storage::{Reckoning, StorageError, Store, Writer, off_thread};
 use crate::streams::{Security, Streams};
-use crate::{clock, entries, service};
+use crate::{clock, entries, service, tasks};
 
 /// A running node. If this value is dropped, the node stops at once, without telling the cluster
 /// that it is leaving. [`Node::stop`] does the same.
@@ -439,7 +438,6 @@ impl Launch {
 
     /// Starts the tasks of the node.
     pub fn go(self) -> Node {
-        let node = || self.handle.clone();
         if self.runner.is_some() {
             let rest = QueryService {
                 desk: self.handle.desk.clone(),
@@ -448,28 +446,12 @@ impl Launch {
                     prover: self.prover,
                 },
             };
-            self.rpc_server
-                .open(Arc::new(HealthService { node: node(), rest }));
+            let node = self.handle.clone();
+            self.rpc_server.open(Arc::new(HealthService { node, rest }));
         }
         let (driver, managers) = (self.driver.spawn(), self.runner.map(Runner::spawn));
         if managers.is_some() {
-            let options = &self.handle.kit.options;
-            tokio::spawn(service::serve(node().service(), self.rpc_server.links()));
-            tokio::spawn(health::watch(node()));
-            tokio::spawn(crate::managers::follow_leader(node()));
-            if let Some(needs) = self.needs {
-                tokio::spawn(needs.check());
-            }
-            tokio::spawn(own_tags::keep(node(), options.tags.clone()));
-            if options.role == Role::Manager {
-                tokio::spawn(seek_heirs(node(), self.member.id));
-                tokio::spawn(crate::managers::zones::survey(node(), self.member.id));
-                tokio::spawn(service::roster::roll_out(node(), self.member.id));
-            }
-            tokio::spawn(managers_keys::tell(node()));
-            if options.keys.primary().is_some() {
-                tokio::spawn(own_keys::keep(node()));
-            }
+            tasks::start(&self.handle, self.member.id, &self.rpc_server, self.needs);
         }
         Node {
             member: self.member,

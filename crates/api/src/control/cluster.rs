@@ -7,15 +7,12 @@ use axum::extract::State;
 use dui_client::{ClusterStatus, NodeStatus};
 use dui_node::core::NodeId;
 
-use crate::access::openness;
 use crate::app::App;
-use crate::consul::store::reaper::reap;
 use crate::control::status;
 use crate::exchange::answer::Json;
 use crate::exchange::openapi::Always;
 use crate::exchange::refusal::Refusal;
 use crate::queries::{live, silent};
-use crate::trust::follow::follow;
 
 /// The name of the query with which a node requests the status of other nodes. The name is
 /// reserved, so clients of the API cannot use it.
@@ -59,17 +56,8 @@ pub(crate) async fn cluster(State(app): State<App>) -> Result<Json<ClusterStatus
     Ok(Json(cluster))
 }
 
-/// Answers status queries with the status of this node, until this node stops.
-/// `GET /v1/cluster` sends these queries, so you must run this task on each node.
-/// It also keeps the tokens of the cluster in use, and checks Consul's sessions.
-pub async fn tell_status(app: App) {
-    tokio::select! {
-        _ = async { tokio::join!(answer(&app), openness::serve(&app), follow(&app)) } => {}
-        () = reap(&app) => {}
-    }
-}
-
-async fn answer(app: &App) {
+/// Answers the queries that `GET /v1/cluster` sends.
+pub async fn answer(app: &App) {
     let mut queries = app.handle().answer_queries(Some(QUERY.into()));
     while let Some(query) = queries.next().await {
         if let Ok(status) = status::of(app).await {

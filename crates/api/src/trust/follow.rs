@@ -81,7 +81,7 @@ impl App {
 }
 
 /// Runs until the node stops.
-pub(crate) async fn follow(app: &App) {
+pub async fn follow(app: &App) {
     let (trust, mut queries) = (app.trust(), app.handle().answer_queries(Some(QUERY.into())));
     if trust.token_list.borrow().is_none() {
         app.recall_tokens(None).await;

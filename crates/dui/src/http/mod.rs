@@ -38,6 +38,9 @@ pub(crate) struct Guarded {
     ports: Ports,
     app: App,
     renewer: Option<Renewer>,
+    is_enrolled: bool,
+    expelled: watch::Sender<Option<String>>,
+    addresses: watch::Sender<(SocketAddr, SocketAddr)>,
     tasks: JoinSet<()>,
 }
 
@@ -137,9 +140,10 @@ impl Opened {
         if let Some(tls) = tls {
             tls.follow(&app, reloader);
         }
-        tasks.spawn(dui_api::tell_status(app.clone()));
-        tasks.spawn(app.clone().serve_tunnels());
         Ok(Guarded {
+            addresses: watch::Sender::new((ports.client.address, ports.health.address)),
+            expelled: watch::Sender::default(),
+            is_enrolled: renewer.is_some(),
             ports,
             app,
             renewer,
@@ -149,21 +153,48 @@ impl Opened {
 }
 
 impl Guarded {
+    /// Runs a task until [`Http::close`].
+    pub(crate) fn spawn<F>(&mut self, task: impl FnOnce(App) -> F)
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        self.tasks.spawn(task(self.app.clone()));
+    }
+
+    /// The task that renews the credentials of an enrolled host, and notices its expulsion.
+    pub(crate) fn take_renewer(&mut self) -> Option<impl Future<Output = ()> + use<>> {
+        let renewing = self.renewer.take()?.run(self.addresses.subscribe());
+        let expelled = self.expelled.clone();
+        Some(async move {
+            if let Some(reason) = renewing.await {
+                tracing::error!(target: "dui", event = "expelled", reason);
+                expelled.send_replace(Some(reason));
+            }
+        })
+    }
+
+    pub(crate) fn backup_metrics(&self) -> impl Fn(SystemTime, u64) + use<> {
+        let app = self.app.clone();
+        move |newest, failures| app.note_backups(newest, failures)
+    }
+
     /// Serves at once: a probe needs an answer even if the node has found no other.
     pub(crate) fn serve(self, node: &Node, services: &Services) -> Http {
         let Self {
             ports,
             app,
-            renewer,
+            is_enrolled,
+            expelled,
+            addresses: at,
             mut tasks,
+            ..
         } = self;
         app.use_services(services.clone());
         let (client, moved_client) = Mover::of(&ports.client);
         let (health, moved_health) = Mover::of(&ports.health);
         let (further, moved_further): (Vec<_>, Vec<_>) =
             ports.further.iter().map(Mover::of).unzip();
-        let (at, addresses) = watch::channel((ports.client.address, ports.health.address));
-        let moving = app.clone();
+        let (addresses, moving) = (at.subscribe(), app.clone());
         let moved = move |client, health| {
             moving.moved(client, health);
             at.send_replace((client, health));
@@ -190,16 +221,6 @@ impl Guarded {
             let (_never, closed) = watch::channel(false);
             serve(&Port::health(probed), ports.health, moved_health, &closed).await;
         });
-        let (expelled, is_enrolled) = (watch::Sender::default(), renewer.is_some());
-        if let Some(renewer) = renewer {
-            let (renewing, expelled) = (renewer.run(addresses.clone()), expelled.clone());
-            tasks.spawn(async move {
-                if let Some(reason) = renewing.await {
-                    tracing::error!(target: "dui", event = "expelled", reason);
-                    expelled.send_replace(Some(reason));
-                }
-            });
-        }
         Http {
             app,
             is_enrolled,
@@ -229,11 +250,6 @@ impl Http {
         let mut expelled = self.expelled.subscribe();
         let reason = expelled.wait_for(Option::is_some).await;
         reason.ok().and_then(|it| it.clone()).unwrap_or_default()
-    }
-
-    pub(crate) fn backup_metrics(&self) -> impl Fn(SystemTime, u64) + use<> {
-        let app = self.app.clone();
-        move |newest, failures| app.note_backups(newest, failures)
     }
 
     pub(crate) async fn drain(&self) {

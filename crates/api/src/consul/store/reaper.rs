@@ -31,7 +31,7 @@ const CHECK_FAILED: Trouble = ("a check has failed", Duration::from_secs(1));
 const CHECK_GONE: Trouble = ("a check was removed", Duration::from_secs(5));
 
 /// Never returns.
-pub(crate) async fn reap(app: &App) {
+pub async fn reap(app: &App) {
     let (consistent, service) = (app.handle().consistent(), app.handle().service());
     let mut since = HashMap::new();
     loop {
