@@ -53,15 +53,14 @@ PROBES = ("/livez", "/livez?verbose", "/livez/serializable_read", "/readyz", "/r
 
 
 class Managers(stores.Dui):
-    def __init__(self, show):
-        self.files = show.certificates("127.0.0.1")[1]
-        flags = "--quota-bytes", QUOTA_BYTES, "--client-ca", self.files / "ca.pem", "--token-file", show.tokens()[0]
-        super().__init__(show, MEMBERS, show.dir / "dui", 20_000, flags)
+    def command(self, number):
+        return [*super().command(number), "--quota-bytes", QUOTA_BYTES]
 
     def health_of_all(self, number):
-        """The exit code. For `--cluster`, etcdctl lists the members without a login, so it needs a certificate."""
-        return etcdctl(self, self.places[number], "--cert", self.files / "client.pem",
-                       "--key", self.files / "client.key", "endpoint", "health", "--cluster")
+        """The exit code of etcdctl for the URLs of all members. With `--cluster`, it would ask without its login."""
+        members = self.call(self.places[number], "cluster/member/list")["members"]
+        urls = ",".join(url for member in members for url in member["clientURLs"])
+        return etcdctl(self, self.places[number], "--endpoints", urls, "endpoint", "health")
 
     def has_failed_member(self, number):
         members = json.loads(self.ask(self.places[number], "GET", "/v1/members")[1])["members"]
@@ -76,7 +75,7 @@ def main(show):
     show.binary = lab.binary()
     lab.enter_namespace()
     with_leader, without_leader = probes_of_etcd(show)
-    dui = Managers(show)
+    dui = Managers(show, MEMBERS, show.dir / "dui", 20_000)
     dui.leader()
     for place in dui.places:
         net.wait_for("each manager is healthy",
@@ -86,7 +85,7 @@ def main(show):
     healthy(show, dui)
     compare(show, "with a leader", probe(dui, dui.places[0]), with_leader)
     code = dui.health_of_all(0)
-    show.must(code == 0, f"all members live: `etcdctl endpoint health --cluster` exits with {code}")
+    show.must(code == 0, f"all members live: `etcdctl endpoint health` of all exits with {code}")
 
     leader = dui.leader()
     slow = (leader + 1) % MEMBERS
@@ -106,7 +105,7 @@ def main(show):
     prometheus.until(f"{CHANGES} counts the new leader",
                      lambda: values(CHANGES).get(dui.places[last], 0) > changes, FIRES_S)
     code = dui.health_of_all(last)
-    show.must(code == 1, f"one member is dead: `etcdctl endpoint health --cluster` exits with {code}")
+    show.must(code == 1, f"one member is dead: `etcdctl endpoint health` of all exits with {code}")
 
     dui.members[second].kill()
     fires(show, "NoLeader", [dui.places[last]])
@@ -214,5 +213,5 @@ if __name__ == "__main__":
     verdict.run("etcd-alerts", main, namespace=False, limits=[
         f"{len(RULES)} rules on etcd's metrics have data from {MEMBERS} healthy members, and are silent",
         f"those for slow syncs, a nearly full quota and no leader fire within {FIRES_S} s",
-        "/livez, /readyz, /health and `etcdctl endpoint health --cluster` answer as with etcd",
+        "/livez, /readyz, /health and `etcdctl endpoint health` of all answer as with etcd",
     ])

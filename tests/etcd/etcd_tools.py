@@ -28,15 +28,10 @@ def main(show):
     show.binary = lab.binary()
     lab.enter_namespace()
     etcd = stores.Etcd(show, 3, show.dir / "etcd", 22_000)
-    # `make-mirror` of 3.4 cannot log in at its destination. It can show a certificate there, to a manager.
-    files = show.certificates("127.0.0.1")[1]
-    dui = stores.Dui(show, 3, show.dir / "dui", 20_000,
-                     ("--client-ca", files / "ca.pem", "--token-file", show.tokens()[0]))
-    into_dui = {
-        "etcdctl 3.4": ["--dest-cacert", dui.access.ca, "--dest-cert", files / "client.pem",
-                        "--dest-key", files / "client.key", dui.access.url(dui.places[0])],
-        "etcdctl 3.5": [*dui.access.etcdctl("--dest-"), dui.access.url(WORKER)],
-    }
+    dui = stores.Dui(show, 3, show.dir / "dui", 20_000)
+    # `make-mirror` of 3.4 cannot log in at its destination.
+    plain = stores.Dui(show, 1, show.dir / "plain", 23_000, key_files=True)
+    plain.leader()
     etcd.leader()
     dui.leader()
     worker = dui.worker(21_000)
@@ -46,11 +41,13 @@ def main(show):
         for name, etcdctl in places.items():
             for story in (lock, elect):
                 play(show, f"{version} {story.__name__} on {name}", story, etcdctl)
-        for source, copy, destination in (("etcd", "dui", into_dui[version]), ("dui", "etcd", [etcd.places[0]])):
-            play(show, f"{version} make-mirror from {source} to {copy}", mirror, places[source], places[copy],
-                 f"{version}/{source}/", destination)
+        into_dui = Etcdctl(show, program, plain.places[0], plain.access) if version.endswith("3.4") else places["dui"]
+        for source, to, copy in (("etcd", "dui", into_dui), ("dui", "etcd", places["etcd"])):
+            play(show, f"{version} make-mirror from {source} to {to}", mirror, places[source], copy,
+                 f"{version}/{source}/")
     worker.kill()
     dui.end()
+    plain.end()
     etcd.end()
     compare(show, suite)
 
@@ -69,6 +66,7 @@ class Etcdctl:
 
     def __init__(self, show, program, place, access):
         self.show, self.argv = show, [program, "--endpoints", access.url(place), *access.etcdctl()]
+        self.as_destination = [*access.etcdctl("--dest-"), access.url(place)]
 
     def run(self, *arguments):
         """Runs a command that must succeed. Returns its output."""
@@ -137,13 +135,13 @@ def elect(etcdctl):
     return seen == ["ann", "bo"], f"the observer saw {seen}"
 
 
-def mirror(source, copy, prefix, destination):
+def mirror(source, copy, prefix):
     """The copy gets the keys that exist, and then all later changes."""
     def is_equal():
         return source.run("get", "--prefix", prefix) == copy.run("get", "--prefix", prefix)
     for number in range(KEYS):
         source.run("put", f"{prefix}{number}", "before")
-    running = source.start("make-mirror", "--prefix", prefix, "--dest-prefix", prefix, *destination)
+    running = source.start("make-mirror", "--prefix", prefix, "--dest-prefix", prefix, *copy.as_destination)
     net.wait_for("the copy has the first keys", is_equal, WITHIN_S)
     source.run("del", "--prefix", f"{prefix}1")
     for number in range(0, 2 * KEYS, 10):
