@@ -106,7 +106,7 @@ pub(crate) fn allow_empty_switches(operation: &mut Operation) {
 
 const UNAUTHORIZED: (&str, &str) = (
     "401",
-    "`no_token`, `wrong_token`, `unknown_certificate`: only if the node has a token file",
+    "`no_token`, `wrong_token`, `unknown_certificate`: only if the node demands tokens",
 );
 const FORBIDDEN: (&str, &str) = (
     "403",
