@@ -9,7 +9,7 @@
 use std::fmt;
 
 use openraft::RaftTypeConfig;
-use openraft::raft::{AppendError, AppendResult, StreamAppendError, StreamAppendResult};
+use openraft::raft::{AppendError, AppendResult, StreamAppendResult};
 use openraft::type_config::alias::{LogIdOf, VoteOf};
 
 use crate::types::{LogId, Types};
