@@ -23,8 +23,11 @@ use crate::exchange::refusal::Refusal;
 pub(crate) async fn keys(State(app): State<App>) -> Result<Json<AllKeys>, Refusal> {
     let members = ask(app.handle().members()).await?;
     let ids: Vec<core::NodeId> = members.iter().map(|member| member.id).collect();
-    let keys = ask(app.handle().member_keys(&ids)).await?;
-    let managers = managers_keys::survey(app.handle(), &members).await?;
+    // Both may wait for a silent member.
+    let (keys, managers) = tokio::try_join!(
+        ask(app.handle().member_keys(&ids)),
+        managers_keys::survey(app.handle(), &members),
+    )?;
     Ok(Json(AllKeys {
         managers,
         ..list(&members, keys)

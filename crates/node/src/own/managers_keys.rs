@@ -2,8 +2,10 @@
 //!
 //! Each member answers the query `dui/managers-keys` with JSON such as
 //! `{"keys":["41aa07c2"],"signs":"41aa07c2","demands":true}`. The answers only advise the operator.
-//! No node changes what it demands because of them.
+//! No node changes what it demands because of them. The field `cluster_keys` has the fingerprints of
+//! the member's [cluster keys](crate::own::own_keys). Older releases leave it out.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use dui_core::keyring::KEYS_MAX;
@@ -12,10 +14,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::event_loop::core_handle::HandleError;
 use crate::handle::Handle;
+use crate::own::own_keys::texts;
 
 const QUERY: &str = "dui/managers-keys";
-/// How long [`Handle::member_managers_keys`] waits for the members.
+/// How long a survey waits for the members.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
+/// What each member adds to that time, because it needs a connection.
+const EACH_MEMBER: Duration = Duration::from_millis(2);
 
 /// The managers' keys of a member, by their fingerprints.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,10 +37,11 @@ pub struct MemberManagersKeys {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Told {
+pub(super) struct Told {
     keys: Vec<String>,
     signs: Option<String>,
     demands: bool,
+    pub(super) cluster_keys: Option<Vec<String>>,
 }
 
 impl Handle {
@@ -81,8 +87,8 @@ impl Handle {
         replaced.await.map(|()| self.review_rights())
     }
 
-    /// Asks these members for their managers' keys, and waits at most 2 s. The result lacks those
-    /// that do not answer or run an older version.
+    /// Asks these members for their managers' keys, and waits at most 2 s, plus 2 ms for each member.
+    /// The result lacks those that do not answer or run an older version.
     ///
     /// # Errors
     /// [`HandleError::Stopped`].
@@ -90,13 +96,21 @@ impl Handle {
         &self,
         ids: Vec<NodeId>,
     ) -> Result<Vec<MemberManagersKeys>, HandleError> {
-        let answers = self
-            .query(ids, QUERY.into(), Vec::new(), ANSWER_MAX)
-            .await?;
-        let parsed = answers
+        let answers = self.survey_keys(ids).await?.into_iter();
+        Ok(answers.filter_map(|(id, told)| parse(id, &told)).collect())
+    }
+
+    /// The answers of those members that give one.
+    pub(super) async fn survey_keys(
+        &self,
+        ids: Vec<NodeId>,
+    ) -> Result<BTreeMap<NodeId, Told>, HandleError> {
+        let time = ANSWER_MAX + EACH_MEMBER * ids.len() as u32;
+        let answers = self.query(ids, QUERY.into(), Vec::new(), time).await?;
+        let told = answers
             .into_iter()
-            .filter_map(|it| parse(it.from, &it.payload.ok()?));
-        Ok(parsed.collect())
+            .filter_map(|it| Some((it.from, serde_json::from_slice(&it.payload.ok()?).ok()?)));
+        Ok(told.collect())
     }
 }
 
@@ -118,21 +132,17 @@ pub(crate) fn tell(handle: Handle) -> impl Future<Output = ()> {
         while let Some(query) = queries.next().await {
             let keys = handle.managers_keys();
             let told = Told {
-                keys: keys
-                    .fingerprints()
-                    .iter()
-                    .map(ToString::to_string)
-                    .collect(),
+                keys: texts(&keys.fingerprints()),
                 signs: keys.signer().map(|key| key.to_string()),
                 demands: keys.demands_proof(),
+                cluster_keys: Some(texts(&handle.security.keys().fingerprints())),
             };
             query.answer(serde_json::to_vec(&told).expect("texts are JSON"));
         }
     }
 }
 
-fn parse(id: NodeId, answer: &[u8]) -> Option<MemberManagersKeys> {
-    let told: Told = serde_json::from_slice(answer).ok()?;
+fn parse(id: NodeId, told: &Told) -> Option<MemberManagersKeys> {
     let keys = told.keys.iter().take(KEYS_MAX);
     Some(MemberManagersKeys {
         id,

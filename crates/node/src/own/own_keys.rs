@@ -9,7 +9,13 @@
 //! object such as `{"keys":["41aa07c2","9f2c11d0"]}`. The first key is used for encryption. The
 //! fingerprints show whether the next step of a key rotation is safe: see [`dui_core::rotation`].
 //! The keys themselves are never sent.
+//!
+//! A host of `dui init` or `dui join` publishes nothing. Its leader changes the key on all hosts at
+//! once, so each of N hosts would receive N entries at each step. And no operator needs them to
+//! decide on a step. Such a host tells its fingerprints when it is
+//! [asked](crate::own::managers_keys). To a node of an older release, its keys are unknown.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use dui_core::keyring::KEYS_MAX;
@@ -20,7 +26,7 @@ use tokio::time::sleep;
 
 use crate::event_loop::core_handle::HandleError;
 use crate::handle::Handle;
-use crate::own::own_entry::{Kind, OwnEntry};
+use crate::own::own_entry::{Kind, LOOK_EVERY, OwnEntry};
 
 const KEYS: Kind = Kind {
     prefix: "dui/keys/",
@@ -46,21 +52,20 @@ impl Handle {
 
     /// Replaces the cluster keys. The first key encrypts, and all keys decrypt. If a key is
     /// removed, the streams that were opened with it are closed. Returns the live members that can
-    /// no longer communicate with this node after the change. Members with unknown keys are left
-    /// out of the result. Two nodes can communicate only if each node has the key with which the
-    /// other node encrypts.
+    /// no longer communicate with this node after the change. Members that have not published their
+    /// keys are left out of the result. Two nodes can communicate only if each node has the key with
+    /// which the other node encrypts.
     ///
     /// # Errors
     /// [`HandleError::Keys`] if the change would turn encryption on or off. In that case, the keys
     /// stay unchanged. [`HandleError::Stopped`].
     pub async fn replace_keys(&self, keys: Keyring) -> Result<Vec<Member>, HandleError> {
-        let live =
-            |member: &Member| matches!(member.state, MemberState::Alive | MemberState::Suspect);
-        let me = self.this().await?.member.id;
-        let mut others = self.members().await?;
-        others.retain(|member| live(member) && member.id != me);
+        let others = match self.kit.is_enrolled {
+            true => Vec::new(),
+            false => self.live_others().await?,
+        };
         let ids: Vec<NodeId> = others.iter().map(|member| member.id).collect();
-        let told = self.member_keys(&ids).await?;
+        let told = self.published_keys(&ids, |_| true).await?;
         let ours = keys.fingerprints();
         let security = self.security.clone();
         let replaced = self.core.ask(move |peer, now| {
@@ -80,11 +85,47 @@ impl Handle {
     }
 
     /// The fingerprints of these members' keys, in the order of `ids`. The fingerprints of a member
-    /// are unknown if it has just started, or runs an older version.
+    /// are unknown if it has just started, or runs an older version. In a cluster of `dui init`,
+    /// this asks the live members, and the keys of those that do not answer are unknown.
     ///
     /// # Errors
     /// [`HandleError::Stopped`].
     pub async fn member_keys(&self, ids: &[NodeId]) -> Result<Vec<MemberKeys>, HandleError> {
+        if !self.kit.is_enrolled {
+            return self.published_keys(ids, |_| true).await;
+        }
+        let wanted: BTreeSet<_> = ids.iter().collect();
+        let live = self.live_others().await?.into_iter().map(|it| it.id);
+        let asked = live.filter(|id| wanted.contains(id)).collect();
+        let answers = self.survey_keys(asked).await?;
+        // An older release answers without its cluster keys, but publishes them.
+        let has_answered = |id: &NodeId| answers.contains_key(id);
+        let mut all = self.published_keys(ids, has_answered).await?;
+        for member in &mut all {
+            let answer = answers.get(&member.id);
+            if let Some(keys) = answer.and_then(|it| it.cluster_keys.as_deref()) {
+                member.keys = fingerprints(keys);
+            }
+        }
+        Ok(all)
+    }
+
+    async fn live_others(&self) -> Result<Vec<Member>, HandleError> {
+        let me = self.this().await?.member.id;
+        let mut others = self.members().await?;
+        others.retain(|it| {
+            it.id != me && matches!(it.state, MemberState::Alive | MemberState::Suspect)
+        });
+        Ok(others)
+    }
+
+    /// What the shared entries say. The lack of entries says something only about a member that
+    /// `would_publish` several keys.
+    async fn published_keys(
+        &self,
+        ids: &[NodeId],
+        would_publish: impl Fn(&NodeId) -> bool,
+    ) -> Result<Vec<MemberKeys>, HandleError> {
         let ours = self.security.keys().fingerprints();
         let me = self.this().await?.member.id;
         // In two cases, this node can conclude that all members have the same keys. (1) This node
@@ -93,7 +134,7 @@ impl Handle {
         let all_alike = ours.is_empty() || ours.len() == 1 && !self.keys_are_told().await?;
         let entries = self.entries(ids.iter().map(|id| KEYS.key_of(*id)).collect());
         let told = ids.iter().zip(entries.await?).map(|(id, entry)| {
-            let keys = if *id == me || all_alike {
+            let keys = if *id == me || all_alike && would_publish(id) {
                 Some(ours.clone())
             } else {
                 entry.and_then(|it| parse(it.entry.value()))
@@ -125,7 +166,14 @@ async fn tend(handle: &Handle) -> Result<(), HandleError> {
     let mut have_changed = false;
     loop {
         let ours = keys.borrow_and_update().fingerprints();
-        if have_changed || ours.len() > 1 || handle.keys_are_told().await? {
+        let mut pause = ANSWER_WITHIN;
+        if handle.kit.is_enrolled {
+            // An older release has written it. After a change of the keys, it would be false.
+            if entry.read().await?.is_some() {
+                entry.delete().await?;
+            }
+            pause = LOOK_EVERY;
+        } else if have_changed || ours.len() > 1 || handle.keys_are_told().await? {
             let value = format(&ours);
             let present = entry.read().await?;
             if present.is_none_or(|present| present.is_due() || present.value != value) {
@@ -133,26 +181,33 @@ async fn tend(handle: &Handle) -> Result<(), HandleError> {
             }
         }
         tokio::select! {
-            () = sleep(ANSWER_WITHIN) => {}
+            () = sleep(pause) => {}
             // The channel cannot be closed here, because the handle owns its sender.
             _ = keys.changed() => have_changed = true,
         }
     }
 }
 
+pub(super) fn texts(keys: &[KeyFingerprint]) -> Vec<String> {
+    keys.iter().map(ToString::to_string).collect()
+}
+
 fn format(keys: &[KeyFingerprint]) -> Vec<u8> {
-    let keys = keys.iter().map(ToString::to_string).collect();
+    let keys = texts(keys);
     serde_json::to_vec(&Told { keys }).expect("texts are JSON")
 }
 
 /// Reads the key fingerprints from the value of a shared entry. Returns `None` if the value is
 /// invalid. That can happen, because any client can write such an entry.
 fn parse(value: &[u8]) -> Option<Vec<KeyFingerprint>> {
-    let told: Told = serde_json::from_slice(value).ok()?;
-    if !(1..=KEYS_MAX).contains(&told.keys.len()) {
+    fingerprints(&serde_json::from_slice::<Told>(value).ok()?.keys)
+}
+
+fn fingerprints(texts: &[String]) -> Option<Vec<KeyFingerprint>> {
+    if !(1..=KEYS_MAX).contains(&texts.len()) {
         return None;
     }
-    let keys = told.keys.iter().map(|text| KeyFingerprint::parse(text));
+    let keys = texts.iter().map(|text| KeyFingerprint::parse(text));
     keys.collect()
 }
 
