@@ -5,6 +5,7 @@
 //! expired.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
 
 use dui_core::{Change, Entry, EntryKey, Event, Member, Mono, NodeId, Now};
 
@@ -12,6 +13,10 @@ use crate::catalog::Catalog;
 use crate::news::{self, News, verdict};
 use crate::owner::{Owner, Saved};
 use crate::record::{ENTRY_LIFE, Instance, PREFIX, Status, key_of, place_of};
+
+/// Each node renews its entries up to this much earlier, by its id. Nodes that have started together
+/// would otherwise all tell one another in the same second.
+const RENEW_SPREAD: Duration = Duration::from_secs(3_600);
 
 /// A write of a shared entry that the node must make.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -174,7 +179,8 @@ impl Agent {
         self.catalog.tick(now);
         if now >= self.renew_at {
             let own: Vec<_> = self.owner.slots().collect();
-            (self.renew_at, self.renews) = (now + ENTRY_LIFE / 3, !own.is_empty());
+            let early = Duration::from_secs(self.me.0 as u64 % RENEW_SPREAD.as_secs());
+            (self.renew_at, self.renews) = (now + (ENTRY_LIFE / 3 - early), !own.is_empty());
             self.owner.dirty.extend(own);
         }
     }

@@ -19,6 +19,9 @@ const LIFE: Duration = Duration::from_secs(24 * 3_600);
 /// the entry. If the entry has expired while the machine was suspended, the node writes the entry
 /// again soon after the machine wakes up.
 const RENEW_BELOW: Duration = Duration::from_secs(16 * 3_600);
+/// Each node renews up to this much earlier. Nodes that have started or changed their keys together
+/// would otherwise all tell one another in the same seconds, three times a day.
+const RENEW_SPREAD: Duration = Duration::from_secs(2 * 3_600);
 /// How often a node checks whether it must renew its own shared entry.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(60);
 /// The delay before a refused write is retried.
@@ -40,12 +43,13 @@ pub(crate) struct OwnEntry<'a> {
     handle: &'a Handle,
     kind: &'static Kind,
     key: EntryKey,
+    renew_below: Duration,
 }
 
 /// The currently stored entry.
 pub(crate) struct Present {
     pub(crate) value: Vec<u8>,
-    left: Duration,
+    is_due: bool,
 }
 
 impl Kind {
@@ -58,7 +62,7 @@ impl Kind {
 impl Present {
     /// Whether the entry must be written again.
     pub(crate) fn is_due(&self) -> bool {
-        self.left < RENEW_BELOW
+        self.is_due
     }
 }
 
@@ -67,7 +71,12 @@ impl<'a> OwnEntry<'a> {
     pub(crate) async fn of(handle: &'a Handle, kind: &'static Kind) -> Result<Self, HandleError> {
         let id = handle.this().await?.member.id;
         let key = EntryKey::new(&kind.key_of(id)).expect("prefix and id are a key");
-        Ok(Self { handle, kind, key })
+        Ok(Self {
+            handle,
+            kind,
+            key,
+            renew_below: renew_below(id),
+        })
     }
 
     /// Reads the entry; `None` if there is none.
@@ -75,9 +84,10 @@ impl<'a> OwnEntry<'a> {
         let present = self.handle.entry(self.key.to_string()).await?;
         Ok(present.map(|present| {
             let end_ms = present.entry.expires_ms().unwrap_or(0);
+            let left = Duration::from_millis(end_ms.saturating_sub(present.at_ms));
             Present {
                 value: present.entry.value().to_vec(),
-                left: Duration::from_millis(end_ms.saturating_sub(present.at_ms)),
+                is_due: left < self.renew_below,
             }
         }))
     }
@@ -119,4 +129,9 @@ impl<'a> OwnEntry<'a> {
             sleep(RETRY).await;
         }
     }
+}
+
+/// The remaining lifetime below which this node renews its entries. Ids are random.
+fn renew_below(id: NodeId) -> Duration {
+    RENEW_BELOW + Duration::from_secs(id.0 as u64 % RENEW_SPREAD.as_secs())
 }
