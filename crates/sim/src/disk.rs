@@ -101,8 +101,13 @@ impl Disk {
                     self.entries.remove(entry.key());
                 }
             }
-            let keyed = entries.into_iter().map(|entry| (entry.key().into(), entry));
-            self.entries.extend(keyed);
+            // As in the real log, the highest version wins, and not the last one.
+            for entry in entries {
+                let stored = self.entries.get(entry.key());
+                if stored.is_none_or(|stored| stored.version() <= entry.version()) {
+                    self.entries.insert(entry.key().into(), entry);
+                }
+            }
         }
         true
     }

@@ -212,21 +212,24 @@ impl ClockGate {
         asks
     }
 
-    /// If the hybrid clock is too far ahead and the wall clock is correct, resets the hybrid clock
-    /// to the wall clock. After a reset, returns the upper limit for timestamps, in ms. If this
-    /// node has written data with a timestamp above this limit, that data needs a new timestamp.
-    pub(crate) fn rewind(&mut self, now: Now) -> Option<u64> {
+    /// If the wall clock is correct, and the hybrid clock or the timestamp `stored` is too far ahead
+    /// of it, returns the upper limit for timestamps, in ms. Data above this limit needs a new
+    /// timestamp. A hybrid clock above the limit is reset to the wall clock.
+    pub(super) fn rewind(&mut self, now: Now, stored: Timestamp) -> Option<u64> {
         let bound_ms = self.bound_ms(now);
-        if self.clock.ms(now) <= bound_ms {
+        let is_ahead = self.clock.ms(now) > bound_ms;
+        if !is_ahead && stored.ms() <= bound_ms {
             return None;
         }
-        // If no peer has sent its time, this node cannot know which clock is wrong: the hybrid
-        // clock or the wall clock. So in that case, do not reset the hybrid clock.
-        let median_ms = self.clocks.median_ms(now)?;
-        if now.wall_ms.abs_diff(median_ms) > self.ahead_max_ms() {
+        // Unless a peer has the same time, the wall clock may be behind and the timestamps right.
+        // The median is not enough: of two clocks, it is the earlier one.
+        let (median_ms, most_ms) = (self.clocks.median_ms(now)?, self.ahead_max_ms());
+        if now.wall_ms.abs_diff(median_ms) > most_ms || !self.clocks.confirms(now, most_ms) {
             return None;
         }
-        self.clock.rewind(now);
+        if is_ahead {
+            self.clock.rewind(now);
+        }
         Some(bound_ms)
     }
 

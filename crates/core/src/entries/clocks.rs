@@ -94,6 +94,12 @@ impl Clocks {
         Some(median.saturating_add(mono_ms(now.mono)).max(0) as u64)
     }
 
+    /// Whether the clock of some peer differs from ours by at most `most_ms`.
+    pub(crate) fn confirms(&self, now: Now, most_ms: u64) -> bool {
+        let own = signed(now.wall_ms).saturating_sub(mono_ms(now.mono));
+        self.sorted.iter().any(|it| it.abs_diff(own) <= most_ms)
+    }
+
     fn judge(&mut self) {
         self.sorted = self.told.values().map(|told| told.offset).collect();
         self.sorted.sort_unstable();

@@ -330,6 +330,11 @@ impl Entries {
         self.synced = true;
     }
 
+    /// See [`ClockGate::rewind`].
+    pub(crate) fn rewind(&mut self, now: Now) -> Option<u64> {
+        self.state.gate.rewind(now, self.state.store.latest())
+    }
+
     /// Gives a new timestamp to each entry whose timestamp is later than `bound_ms`.
     /// Called after the clock was [rewound](ClockGate::rewind).
     pub(crate) fn stamp_anew(&mut self, now: Now, bound_ms: u64) {

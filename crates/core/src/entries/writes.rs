@@ -235,5 +235,8 @@ pub(super) fn stamp_anew(state: &mut State, gossip: &mut Gossip, now: Now, bound
         state.store.put_in_place(anew.clone());
         state.pending.keep(anew.clone());
         gossip.tell(now.mono, anew, false);
+        // On the disk, the wrong timestamp would beat all later writes at the next start.
+        state.pending.drop(entry);
     }
+    state.store.find_latest();
 }

@@ -201,7 +201,7 @@ impl Peer {
     /// Repairs timestamps after the clock has been corrected. A write or an event gets a new
     /// timestamp if it was made while the clock was wrong.
     pub(super) fn rewind_clock(&mut self, now: Now) {
-        if let Some(bound_ms) = self.entries.gate_mut().rewind(now) {
+        if let Some(bound_ms) = self.entries.rewind(now) {
             let gate = self.entries.gate_mut();
             self.events.stamp_anew(now, gate, bound_ms);
             self.drain_events(now);

@@ -5,7 +5,7 @@
 //! it. If the change is a removal, the third part is a tombstone with the key and the version of
 //! the removed entry.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use dui_core::{Entry, Version};
 
@@ -26,6 +26,34 @@ pub(crate) fn keep(record: &mut Vec<u8>, entry: &Entry) {
 pub(crate) fn remove(record: &mut Vec<u8>, entry: &Entry) {
     let name = Entry::tombstone(entry.key(), entry.version());
     push(record, REMOVED, &name);
+}
+
+/// Orders the changes of one batch. Each item has a removal, an entry to keep, or both in this
+/// order, and belongs into one record.
+///
+/// A removal takes all lower versions before it along. So it must precede an entry that takes the
+/// place of the removed one with a corrected, earlier timestamp. Other removals come last.
+pub(crate) fn in_order<'a>(
+    entries: &'a [Entry],
+    removed: &'a [Entry],
+) -> impl Iterator<Item = (Option<&'a Entry>, Option<&'a Entry>)> {
+    let (mut before, mut last) = (HashMap::new(), Vec::new());
+    if !removed.is_empty() {
+        let keys: HashSet<&str> = entries.iter().map(Entry::key).collect();
+        let names: HashSet<_> = entries.iter().map(Entry::name).collect();
+        for entry in removed {
+            let is_replaced = keys.contains(entry.key()) && !names.contains(&entry.name());
+            if is_replaced && !before.contains_key(entry.key()) {
+                before.insert(entry.key(), entry);
+            } else {
+                last.push((Some(entry), None));
+            }
+        }
+    }
+    let kept = entries
+        .iter()
+        .map(move |it| (before.remove(it.key()), Some(it)));
+    kept.chain(last)
 }
 
 fn push(record: &mut Vec<u8>, change: u8, entry: &Entry) {
@@ -147,6 +175,21 @@ mod tests {
             loader.take(&record).unwrap();
             assert_eq!(loader.finish(), [entry("a", 3)]);
         }
+    }
+
+    #[test]
+    fn an_entry_with_a_corrected_timestamp_outlives_the_removal_of_the_wrong_one() {
+        let mut record = Vec::new();
+        keep(&mut record, &entry("a", 8));
+        keep(&mut record, &entry("a", 9));
+        let entries = [entry("a", 3), entry("a", 2), entry("b", 4), entry("b", 5)];
+        for (removed, kept) in in_order(&entries, &[entry("a", 9), entry("b", 5)]) {
+            removed.inspect(|it| remove(&mut record, it));
+            kept.inspect(|it| keep(&mut record, it));
+        }
+        let mut loader = Loader::default();
+        loader.take(&record).unwrap();
+        assert_eq!(loader.finish(), [entry("a", 3), entry("a", 2)]);
     }
 
     #[test]

@@ -245,13 +245,14 @@ impl Desk {
                         if group.record.len() + bytes > GROUP_BYTES {
                             self.write(&mut group, queue);
                         }
-                        for entry in &entries {
+                        for (removed, kept) in format::in_order(&entries, &removed) {
                             self.make_way(&mut group);
-                            format::keep(&mut group.record, entry);
-                        }
-                        for entry in &removed {
-                            self.make_way(&mut group);
-                            format::remove(&mut group.record, entry);
+                            if let Some(entry) = removed {
+                                format::remove(&mut group.record, entry);
+                            }
+                            if let Some(entry) = kept {
+                                format::keep(&mut group.record, entry);
+                            }
                         }
                         group.batch = Some(batch);
                         group.requests += requests;

@@ -305,6 +305,13 @@ impl Store {
         self.place(found, &entry);
     }
 
+    /// Computes [`Self::latest`] anew, after entries have got earlier timestamps.
+    pub(crate) fn find_latest(&mut self) {
+        let all = self.span(&LOWEST, &HIGHEST);
+        let latest = all.map(|(_, entry)| entry.version().timestamp).max();
+        self.latest = latest.unwrap_or_default();
+    }
+
     /// Replaces each expired value with a marker (a stub), and drops old tombstones and stubs.
     /// Makes at most `most` changes. `at_ms` is the current time.
     pub(crate) fn tend(&mut self, at_ms: u64, most: usize) -> VecDeque<Due> {
