@@ -25,7 +25,8 @@ pub struct RunId(pub u128);
 /// the higher incarnation wins.
 ///
 /// When a node starts, its incarnation is `max(wall clock in ms, last persisted + 1)`.
-/// The node adds 1 when it refutes a suspicion or changes its address.
+/// The node adds 1 when it refutes a suspicion or changes its address. The number falls only if
+/// it is more than a day ahead of the clocks of this node and of a peer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Incarnation(pub u64);
 

@@ -1,8 +1,10 @@
-//! Clocks: a wrong clock must not damage shared entries or user events.
+//! Clocks: a wrong clock must not damage shared entries or user events, nor keep a node out for good.
 
 #![allow(clippy::unwrap_used)]
 
+mod future;
 mod shelf;
+mod thief;
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -22,8 +22,8 @@ use rand_chacha::ChaCha12Rng;
 
 use super::Membership;
 use super::act::{Act, Heard};
+use super::future::made_up;
 use super::probe::Reason;
-use super::rumors::made_up;
 use crate::bugs::Bug;
 use crate::clock::Now;
 use crate::id::NodeId;
@@ -59,7 +59,10 @@ impl Membership {
         // A node that is leaving must not raise its incarnation, because a higher
         // incarnation would make it alive again.
         let made_up = made_up(now, info.incarnation, mine.incarnation);
-        if info.run == mine.run || self.leaving || made_up {
+        // A record of this process can be higher only if it has since corrected its incarnation.
+        let is_passed = info.run == mine.run
+            && (info.incarnation <= mine.incarnation || info.address != mine.address);
+        if is_passed || self.leaving || made_up {
             return Heard::Old;
         }
         if info.address == mine.address {

@@ -23,6 +23,7 @@ mod entry;
 mod evidence;
 mod failure_detector;
 mod forgotten;
+mod future;
 mod hearsay;
 mod probe;
 mod reaper;
@@ -54,6 +55,7 @@ use damping::Damping;
 use entry::Entry;
 use failure_detector::FailureDetector;
 pub(crate) use forgotten::Forgotten;
+pub(crate) use future::{corrects, is_ahead};
 use reaper::Reaper;
 use retired::Retired;
 use rivals::Rivals;
@@ -79,6 +81,8 @@ pub(crate) struct Membership {
     damping: Damping,
     claims: Claims,
     rivals: Rivals,
+    /// The incarnation that this process has given up, because it was in the [`future`].
+    former: Option<Incarnation>,
     reaper: Reaper,
     leaving: bool,
     acts: VecDeque<Act>,
@@ -109,7 +113,8 @@ impl Membership {
             crashes: Crashes::new(tuning.witnesses),
             damping: Damping::default(),
             claims: Claims::default(),
-            rivals: Rivals::new(me.incarnation.0),
+            rivals: Rivals::new(now.mono, me.incarnation.0),
+            former: None,
             reaper: Reaper::new(now.mono),
             leaving: false,
             acts: VecDeque::new(),
@@ -310,6 +315,7 @@ impl Membership {
             self.raise_incarnation(now, mine);
             // A copy of this node may have taken its place, and have the newer data by now.
             self.rivals.since_ms = self.rivals.since_ms.max(now.wall_ms);
+            self.rivals.since = now.mono;
         }
     }
 

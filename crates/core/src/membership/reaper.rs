@@ -57,7 +57,8 @@ pub(super) fn overdue(now: Now, table: &Table) -> Vec<NodeId> {
             MemberState::Left => LEFT_LISTED_MS,
             _ => FAILED_LISTED_MS,
         };
-        *place < surplus || now.wall_ms.saturating_sub(*since_ms) > listed_ms
+        // A time in the future comes from a clock that has been set since.
+        *place < surplus || now.wall_ms.abs_diff(*since_ms) > listed_ms
     });
     overdue.map(|(_, (_, id, _))| id).collect()
 }

@@ -10,6 +10,7 @@ use rand_chacha::ChaCha12Rng;
 use super::Membership;
 use super::act::{Act, Cause, Heard};
 use super::entry::Entry;
+use super::future::{corrects, is_ahead, made_up};
 use super::probe::Reason;
 use super::story::Fact;
 use crate::bugs::Bug;
@@ -20,9 +21,6 @@ use crate::wire::{MemberInfo, MemberRecord, Subject};
 
 /// Maximum number of members in the member list, in any state.
 const MEMBERS_MAX: usize = 65_536;
-/// How far an incarnation may be ahead of this node's wall clock, in ms. The node refuses
-/// higher incarnations.
-const AHEAD_MAX_MS: u64 = 24 * 3_600 * 1_000;
 
 impl Membership {
     /// Handles an announcement that a member is alive. Any node may have forwarded the
@@ -57,6 +55,7 @@ impl Membership {
         };
         let full = self.table.len() >= MEMBERS_MAX && !signed;
         match self.table.get_mut(info.id) {
+            Some(entry) if corrects(now, info.incarnation, entry.info.incarnation) => {}
             Some(entry)
                 if info.incarnation < entry.info.incarnation && !self.bugs.has(Bug::OlderWins) =>
             {
@@ -67,7 +66,7 @@ impl Membership {
                 return Heard::Old;
             }
             Some(_) => {}
-            None if retired.has_left(now.mono, subject) => return Heard::Old,
+            None if retired.has_left(now, subject) => return Heard::Old,
             None if full => return Heard::Old,
             None => {}
         }
@@ -160,9 +159,9 @@ impl Membership {
         if is_ahead(now, subject.incarnation) {
             return Heard::Ahead;
         }
-        self.retired.left(now.mono, subject);
+        self.retired.left(now, subject);
         if self.is_manager(subject.id) {
-            self.retired_managers.left(now.mono, subject);
+            self.retired_managers.left(now, subject);
         }
         self.end_life(now, subject, None, subject.id)
     }
@@ -366,16 +365,4 @@ impl Membership {
         // accusation is not forwarded.
         Heard::Old
     }
-}
-
-/// Whether an incarnation is too far ahead of our clock.
-fn is_ahead(now: Now, incarnation: Incarnation) -> bool {
-    incarnation.0 > now.wall_ms.saturating_add(AHEAD_MAX_MS)
-}
-
-/// Whether `incarnation` is too far ahead of our clock, and also higher than `held`, the stored
-/// incarnation. No node accepts such an incarnation. If this node raised its own incarnation that
-/// high, all other nodes would refuse this node.
-pub(super) fn made_up(now: Now, incarnation: Incarnation, held: Incarnation) -> bool {
-    incarnation > held && is_ahead(now, incarnation)
 }

@@ -3,6 +3,7 @@
 //! If there are two records for one id, the record with the higher incarnation wins at once. Within
 //! one incarnation, a state can change only from alive to suspect, and from there to failed or
 //! left. Only the member itself can make its state alive again, by announcing a higher incarnation.
+//! The one exception is an incarnation from the [future](super::future).
 //!
 //! A member is *live* if it is alive or suspect. The live members form the *view*, and are sorted
 //! by id. Each live member has a hash of its id and incarnation. The fingerprint of the view is the

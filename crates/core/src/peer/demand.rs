@@ -14,7 +14,8 @@ use std::net::SocketAddr;
 use super::Peer;
 use super::signatures::Offer;
 use crate::clock::Now;
-use crate::id::NodeId;
+use crate::id::{Incarnation, NodeId};
+use crate::membership::corrects;
 use crate::types::{MemberState, Refusal, Role, Unsigned};
 use crate::wire::{MemberInfo, Packet, Path, Rumor, Signed, Subject};
 
@@ -58,7 +59,7 @@ impl Peer {
         let Some(said) = said.filter(|_| !self.managers_keys().is_empty()) else {
             return true;
         };
-        let effect = self.effect(said);
+        let effect = self.effect(now, said);
         if effect == Effect::None || self.outbox.signatures.verify(now.mono, said, offer) {
             return true;
         }
@@ -74,8 +75,8 @@ impl Peer {
     /// Whether this rumor, which has [passed](Self::passes), is a manager's word that this node has
     /// not applied. Its id does not matter then: anybody can use up a manager's next rumor ids, to
     /// make its news and its refutations look like duplicates.
-    pub(super) fn is_proven_news(&self, rumor: &Rumor) -> bool {
-        let changes = |said| matches!(self.effect(said), Effect::Changes(_));
+    pub(super) fn is_proven_news(&self, now: Now, rumor: &Rumor) -> bool {
+        let changes = |said| matches!(self.effect(now, said), Effect::Changes(_));
         self.demands_proof()
             && Signed::of_rumor(&rumor.body).is_some_and(changes)
             && self.rumors.gossip.get(rumor.id) != Some(rumor)
@@ -129,10 +130,10 @@ impl Peer {
         voters.filter(move |id| watches && *id != self.config.id && self.membership.is_live(*id))
     }
 
-    fn effect(&self, said: Signed<'_>) -> Effect {
+    fn effect(&self, now: Now, said: Signed<'_>) -> Effect {
         match said {
-            Signed::Member(info) => self.effect_of_record(info),
-            Signed::Left(subject) => self.effect_of_leave(subject),
+            Signed::Member(info) => self.effect_of_record(now, info),
+            Signed::Left(subject) => self.effect_of_leave(now, subject),
             Signed::Forget(id) if self.is_forgotten(id) => Effect::None,
             Signed::Forget(_) => Effect::Changes(Unsigned::Forget),
             Signed::Leader(news) => match self.leading.news() {
@@ -149,7 +150,7 @@ impl Peer {
         }
     }
 
-    fn effect_of_record(&self, info: &MemberInfo) -> Effect {
+    fn effect_of_record(&self, now: Now, info: &MemberInfo) -> Effect {
         let changes = Effect::Changes(Unsigned::Record);
         let listed = self.membership.table().get(info.id).map(|it| &it.info);
         let Some(held) = listed.filter(|held| held.role == Role::Manager) else {
@@ -157,7 +158,7 @@ impl Peer {
             let counts = of_manager && !self.is_forgotten(info.id);
             return if counts { changes } else { Effect::None };
         };
-        match info.incarnation.cmp(&held.incarnation) {
+        match order(now, info.incarnation, held.incarnation) {
             Ordering::Less => Effect::None,
             // Another run under our own id could make this node stop as a copy.
             Ordering::Equal if info.run == held.run => Effect::Repeats,
@@ -165,15 +166,23 @@ impl Peer {
         }
     }
 
-    fn effect_of_leave(&self, subject: Subject) -> Effect {
+    fn effect_of_leave(&self, now: Now, subject: Subject) -> Effect {
         let listed = self.membership.table().get(subject.id);
         let Some(held) = listed.filter(|held| held.info.role == Role::Manager) else {
             return Effect::None;
         };
-        match subject.incarnation.cmp(&held.info.incarnation) {
+        match order(now, subject.incarnation, held.info.incarnation) {
             Ordering::Less => Effect::None,
             Ordering::Equal if held.state == MemberState::Left => Effect::Repeats,
             _ => Effect::Changes(Unsigned::Leave),
         }
+    }
+}
+
+/// A lower incarnation that replaces one from the future needs a proof, like a higher one.
+fn order(now: Now, said: Incarnation, held: Incarnation) -> Ordering {
+    match corrects(now, said, held) {
+        true => Ordering::Greater,
+        false => said.cmp(&held),
     }
 }

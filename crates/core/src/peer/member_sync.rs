@@ -26,7 +26,7 @@ use crate::bugs::{Bug, Bugs};
 use crate::clock::{Mono, Now};
 use crate::gossip::EventLog;
 use crate::id::NodeId;
-use crate::membership::Membership;
+use crate::membership::{Membership, corrects, is_ahead};
 use crate::reconcile::{self, Key, Range};
 use crate::wire::{self, Body, MemberRecord, OldEvent, Packet, Path};
 
@@ -237,7 +237,13 @@ impl MemberSync {
             if held.membership.table().get(from).is_some() {
                 self.send_ranges(held, with, members.reply, events.reply);
             }
-            self.give_members(held, with, &members.theirs_missing, &members.ours_missing);
+            self.give_members(
+                held,
+                now,
+                with,
+                &members.theirs_missing,
+                &members.ours_missing,
+            );
             self.give_events(held, now.mono, with, &events.theirs_missing);
             let wanted = events.ours_missing.iter().take(ITEMS_MAX).copied();
             self.send_keys(held, with, wanted.collect(), |packet, key| {
@@ -245,7 +251,7 @@ impl MemberSync {
             });
         }
         if !members.want.is_empty() {
-            self.give_members(held, with, &members.want, &[]);
+            self.give_members(held, now, with, &members.want, &[]);
         }
         if !events.want.is_empty() {
             self.give_events(held, now.mono, with, &events.want);
@@ -288,13 +294,14 @@ impl MemberSync {
     /// - Our record of the member is at least as new as the peer's record. This node sends our
     ///   record instead.
     /// - The member's id is forgotten. This node starts a `Forget` rumor instead.
-    fn give_members(&mut self, held: Held<'_>, with: With, give: &[Key], want: &[Key]) {
+    fn give_members(&mut self, held: Held<'_>, now: Now, with: With, give: &[Key], want: &[Key]) {
         let id = |key: &Key| wire::member_of_key(key).id;
         // Do not send our record if the peer has a newer incarnation of the member.
         // `want` is sorted, so such an incarnation is the next key after ours.
         let newer_there = |key: &Key| {
             let next = want.get(want.partition_point(|theirs| theirs <= key));
-            next.is_some_and(|theirs| id(theirs) == id(key))
+            let theirs = next.map(wire::member_of_key);
+            theirs.is_some_and(|it| it.id == id(key) && !is_ahead(now, it.incarnation))
         };
         let give = give.iter().filter(|key| !newer_there(key));
         let mut ids: Vec<NodeId> = give.map(id).collect();
@@ -303,9 +310,11 @@ impl MemberSync {
         for key in want {
             let subject = wire::member_of_key(key);
             let known = held.membership.table().get(subject.id);
+            let covers =
+                |ours| ours >= subject.incarnation && !corrects(now, subject.incarnation, ours);
             if held.membership.is_forgotten(subject.id) {
                 forgotten = Some(subject);
-            } else if known.is_some_and(|entry| entry.info.incarnation >= subject.incarnation) {
+            } else if known.is_some_and(|entry| covers(entry.info.incarnation)) {
                 ids.push(subject.id);
             } else {
                 ask.push(*key);

@@ -115,6 +115,15 @@ impl Peer {
         if let Path::Multicast(_) = path {
             return self.drain_acts(now);
         }
+        if let Some(wall_ms) = packet.probe.clock
+            && self.membership.hear_clock(now, wall_ms)
+        {
+            self.drain_acts(now);
+            // The sender may not be a member, and would then miss the rumor.
+            if let Some(source) = source {
+                self.greet_back(source);
+            }
+        }
         self.handle_meeting(now, path, from, &packet.meeting);
         self.handle_probe(now, path, packet);
         self.answer_pull(now, path, from, &packet.gossip.pull);

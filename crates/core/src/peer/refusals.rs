@@ -18,7 +18,7 @@ use crate::clock::Mono;
 use crate::types::{Cause, Refusal};
 
 /// The shortest time between two reports of the same refusal.
-const TELL_EVERY: Duration = Duration::from_secs(60);
+pub(super) const TELL_EVERY: Duration = Duration::from_secs(60);
 /// An examination (`dui doctor`) ignores refusals that are older than this duration. A running node
 /// sends beacons and tries to contact lost peers. So if a refused node is still running, it causes
 /// a new refusal within this time.
@@ -109,11 +109,16 @@ impl Refusals {
 
     /// The recent refusals of messages that came from dui nodes.
     pub(super) fn recent(&self, now: Mono) -> Vec<Refusal> {
+        let refusals = self.within(now, RECENT);
+        refusals.filter(|it| it.is_of_node()).cloned().collect()
+    }
+
+    /// The refusals that were last repeated less than `time` ago, which is at most a minute.
+    pub(super) fn within(&self, now: Mono, time: Duration) -> impl Iterator<Item = &Refusal> {
         let lists = [&self.sure, &self.claimed].into_iter();
         let lines = lists.flat_map(|list| list.lines.values().flatten());
-        let recent = lines.filter(|line| now.saturating_sub(line.last) < RECENT);
-        let refusals = recent.map(|line| &line.refusal);
-        refusals.filter(|it| it.is_of_node()).cloned().collect()
+        let recent = lines.filter(move |line| now.saturating_sub(line.last) < time);
+        recent.map(|line| &line.refusal)
     }
 
     fn list(&mut self, sender: Sender) -> &mut List {

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use super::Peer;
-use super::refusals::Sender;
+use super::refusals::{Sender, TELL_EVERY};
 use crate::clock::{Mono, Now, Timestamp};
 use crate::id::NodeId;
 use crate::seal::{OpenError, Stranger, VERSION};
@@ -11,6 +11,18 @@ use crate::types::{Cause, Event, Output, Refusal};
 use crate::wire::{DecodeError, Way};
 
 impl Peer {
+    /// The addresses of the nodes that this node keeps out, because their incarnations are more
+    /// than a day ahead of its clock.
+    #[doc(hidden)]
+    pub fn kept_out_by_clock(&self, now: Now) -> Vec<SocketAddr> {
+        let kept_out = |refusal: &Refusal| match *refusal {
+            Refusal::ClockAhead { id, from, .. } if !self.membership.is_live(id) => Some(from),
+            _ => None,
+        };
+        let refusals = self.refusals.within(now.mono, TELL_EVERY);
+        refusals.filter_map(kept_out).collect()
+    }
+
     pub(super) fn refuse_unopened(&mut self, now: Now, from: SocketAddr, error: OpenError) {
         match error {
             OpenError::Version(theirs) => {

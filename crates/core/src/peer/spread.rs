@@ -9,7 +9,7 @@ use crate::clock::Now;
 use crate::entries::Moment;
 use crate::gossip::What;
 use crate::id::NodeId;
-use crate::membership::{Cause, Change, Heard};
+use crate::membership::{Cause, Change, Heard, corrects};
 use crate::types::{MemberState, Refusal};
 use crate::wire::{Body, MemberRecord, Packet, Path, Rumor, RumorId, RumorIds, Signed, Subject};
 
@@ -54,15 +54,19 @@ impl Peer {
             self.send(path, Some(from), packet);
         }
         let is_new = self.rumors.gossip.receive(id, from);
-        if !is_new && self.is_proven_news(rumor) {
+        if !is_new && self.is_proven_news(now, rumor) {
             self.rumors.gossip.discard(id);
         } else if !is_new {
             self.outbox.counters.rumors_duplicate += 1;
             // After a long partition, this node may have dropped a live member from its list. That
             // member might not send a newer `Alive` rumor. So apply this duplicate rumor, which
-            // adds the member again.
+            // adds the member again. The same holds if our clock was wrong when the rumor first came.
             if let Body::Alive(info) = &rumor.body
-                && self.membership.table().get(info.id).is_none()
+                && self.membership.table().get(info.id).is_none_or(|listed| {
+                    let held = listed.info.incarnation;
+                    !listed.is_live()
+                        && (info.incarnation > held || corrects(now, info.incarnation, held))
+                })
             {
                 self.believe(now, path, from, rumor);
                 self.drain_acts(now);

@@ -68,7 +68,7 @@ pub enum Refusal {
     },
     /// An incarnation is more than 24 h ahead of this node's clock.
     #[error(
-        "node {id} at {from} claims incarnation {incarnation}, more than 24 h ahead of this node's clock: correct the clock of that node or of this node"
+        "node {id} at {from} claims incarnation {incarnation}, more than 24 h ahead of this node's clock: correct the clock of that node or of this node. If both are right and this lasts, upgrade that node"
     )]
     ClockAhead {
         /// The id of the node whose incarnation is too far ahead.

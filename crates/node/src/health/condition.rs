@@ -180,6 +180,9 @@ kinds! {
         "remove the cause; the next successful write ends this condition";
     SharedParted = "shared_parted", "decide which entries to keep: see \"dui recover --shared\"";
     ClockAhead = "clock_ahead", "set the clock of this host";
+    ClocksApart = "clocks_apart",
+        "set the clock that is wrong; no restart is needed. If all clocks are right, upgrade those \
+         nodes";
     CertificateExpiring = "certificate_expiring",
         "replace the certificate and its key; no restart is needed";
     CertificateExpired = "certificate_expired",

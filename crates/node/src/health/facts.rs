@@ -1,5 +1,6 @@
 //! Facts: everything from which a node judges its health. The default describes a healthy worker.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::condition::{Severity, StoreUse};
@@ -21,6 +22,8 @@ pub(super) struct Facts {
     /// `None` if this node has no copy of the managers' state that is kept up to date.
     pub(super) replica: Option<Replica>,
     pub(super) shared: Shared,
+    /// The nodes that are refused, because they seem to have started in the future.
+    pub(super) kept_out_by_clock: Vec<SocketAddr>,
     pub(super) disk: Disk,
     pub(super) peer_port: Fill,
     /// For how long the certificate of the client port stays valid. Zero if it has expired.

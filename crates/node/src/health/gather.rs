@@ -165,6 +165,7 @@ fn of_peer(peer: &mut Peer, now: Now, options: &Options, voters: &[NodeId]) -> F
         name: this.member.name.to_string(),
         searching: !peer.settled(now),
         leaving: this.leaving,
+        kept_out_by_clock: peer.kept_out_by_clock(now),
         shared: Shared {
             syncing: !peer.sync_entries(now),
             value_bytes: (shared.bytes, shared.bytes_max),

@@ -32,6 +32,7 @@ pub(super) fn judge(facts: &Facts, past: &Past) -> Vec<Condition> {
     // Causes come before their effects, and the sort is stable.
     let mut found = Vec::new();
     found.extend(disk(facts));
+    found.extend(clocks(facts));
     let Copies { rivalry, rewind } = &facts.cluster.copies;
     found.extend(rivalry.iter().map(|it| Kind::TwoClusters.of(Critical, it)));
     found.extend(rewind.iter().map(|it| Kind::LogWentBack.of(Critical, it)));
@@ -77,6 +78,19 @@ pub(super) fn judge(facts: &Facts, past: &Past) -> Vec<Condition> {
     }
     found.sort_by_key(|it| Reverse(it.severity));
     found
+}
+
+fn clocks(facts: &Facts) -> Option<Condition> {
+    let first = facts.kept_out_by_clock.first()?;
+    let others = match facts.kept_out_by_clock.len() - 1 {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    let cause = format!(
+        "this node refuses the node at {first}{others}: either this clock is more than a day \
+         behind, or theirs is ahead"
+    );
+    Some(Kind::ClocksApart.of(Warning, cause))
 }
 
 fn peer_port(

@@ -239,6 +239,9 @@ fn what_all_nodes_can_have_at_once_leaves_them_ready() {
     check("clock_ahead", |it| {
         it.facts.shared.clock_ahead = Some(it.now)
     });
+    check("clocks_apart", |it| {
+        it.facts.kept_out_by_clock = vec![([10, 0, 0, 2], 7781).into()]
+    });
     check("certificate_expiring", |it| {
         it.facts.certificate_left = Some(it.now)
     });
