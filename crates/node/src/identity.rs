@@ -25,6 +25,7 @@ pub(crate) fn remember(
         }
         None => (None, None),
     };
+    let kept = kept.filter(|it| address.ip().is_loopback() || !may_be_from_image(it));
     let last = kept.as_ref().map(|state| state.incarnation);
     let incarnation = Incarnation::at_start(clock::wall_ms(), last);
     let mut state = match kept {
@@ -74,6 +75,13 @@ fn save(store: &Store, state: &State, written: &Written) -> Result<(), StorageEr
         0 => saved,
         _ => store.save_at_start(state),
     }
+}
+
+/// Whether the state is of a worker that was always alone on loopback, as that of a new package is.
+/// Many machines can have a copy of it, and no other node knows its id.
+fn may_be_from_image(state: &State) -> bool {
+    let is_unknown = !state.founding && state.known.is_empty() && state.forgotten.is_empty();
+    is_unknown && state.address.is_some_and(|it| it.ip().is_loopback())
 }
 
 fn fresh_id() -> Result<NodeId, StartError> {
