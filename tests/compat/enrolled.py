@@ -144,8 +144,8 @@ class Heir:
         town, old = self.town, self.old
         worker = town.launch(town.unpack(self.fixture, "worker", self.host()), "join", self.lines["expired"])
         town.logs(worker, "ready")
-        alone = {name: town.use(worker, it).answer("GET", "/v1/self")[0] != 401 for name, it in self.tokens.items()}
-        same("the tokens at a worker without a manager", {name: it != 401 for name, it in STATUSES.items()}, alone)
+        alone = {name: town.use(worker, it).answer("GET", "/v1/self")[0] for name, it in self.tokens.items()}
+        same("the tokens at a worker without a manager", STATUSES | {"elsewhere": 200}, alone)
 
         manager = town.run(town.unpack(self.fixture, "manager", self.host(MANAGER)), "init")
         self.continue_at(manager, worker)
