@@ -11,6 +11,7 @@ from typing import Any
 
 from tests.compat import build, signatures
 from tests.compat.releases import RELEASES
+from tests.compat.signatures import has_doc
 from tests.harness import lab, verdict
 
 FRONT = ("dui", "dui_client")
@@ -39,10 +40,6 @@ class Shown(typing.NamedTuple):
     @property
     def identity(self) -> tuple[signatures.Crate, int]:
         return self.crate, self.item["id"]
-
-
-def has_doc(item: Any, word: str) -> bool:
-    return {"other": f"#[doc({word})]"} in item["attrs"]
 
 
 def fields(crate: signatures.Crate, item: Any) -> list[Any]:

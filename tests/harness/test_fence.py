@@ -58,22 +58,24 @@ TODAY = {
 }
 
 
+def describe(case: type[unittest.TestCase], crates: dict[str, str]) -> pathlib.Path:
+    """A directory with rustdoc's descriptions of these sources. Each crate can use those before it."""
+    directory = pathlib.Path(case.enterClassContext(tempfile.TemporaryDirectory()))
+    flags = ["--edition=2024", "--crate-type=lib", "--out-dir=.", "-L."]
+    for name, source in crates.items():
+        (directory / f"{name}.rs").write_text(source)
+        for tool in "rustc --emit=metadata --cap-lints=allow", f"rustdoc {build.JSON_FLAGS}":
+            subprocess.run([*tool.split(), *flags, f"{name}.rs"], cwd=directory, check=True,
+                           env=os.environ | {"RUSTC_BOOTSTRAP": "1"})
+        flags.append(f"--extern={name}")
+    return directory
+
+
 class Fence(unittest.TestCase):
     @classmethod
     def setUpClass(cls) -> None:
-        cls.found = [line.partition(": ")[0] for line in fence.crossings(cls.describe(TODAY), [cls.describe(RELEASED)])]
-
-    @classmethod
-    def describe(cls, crates: dict[str, str]) -> pathlib.Path:
-        directory = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
-        flags = ["--edition=2024", "--crate-type=lib", "--out-dir=.", "-L."]
-        for name, source in crates.items():
-            (directory / f"{name}.rs").write_text(source)
-            for tool in "rustc --emit=metadata --cap-lints=allow", f"rustdoc {build.JSON_FLAGS}":
-                subprocess.run([*tool.split(), *flags, f"{name}.rs"], cwd=directory, check=True,
-                               env=os.environ | {"RUSTC_BOOTSTRAP": "1"})
-            flags.append(f"--extern={name}")
-        return directory
+        crossings = fence.crossings(describe(cls, TODAY), [describe(cls, RELEASED)])
+        cls.found = [line.partition(": ")[0] for line in crossings]
 
     def reports(self, words: str, expected: list[str]) -> None:
         self.assertCountEqual([line.removesuffix(words) for line in self.found if words in line], expected)
