@@ -32,6 +32,7 @@ import time
 from tests.harness import lab, net, verdict
 from tests.harness.access import OPEN, Access
 from tests.harness.nodes import FellShort, Node, ask, tail
+from tests.robustness.fleet import eventually
 
 ERRORS = ["EIO", "ESTALE", "EACCES", "ENFILE", "ENOSPC"]
 # For each kind of manager.
@@ -227,7 +228,7 @@ class HostSample(Sample):
             self.has_expelled = True
         except FellShort as short:
             return [str(short)]
-        self.wait("the key is changed", lambda: self.has_new_key() and not self.node.get("/v1/rollout")["steps_left"], 40)
+        eventually("the key is changed", lambda: self.has_new_key() and not self.node.get("/v1/rollout")["steps_left"], 40)
         return []
 
     def hosts(self):
@@ -246,7 +247,7 @@ class HostSample(Sample):
 
         # A node that was killed while it could not store the tokens gets them from the log again.
         with contextlib.suppress(FellShort):
-            self.wait("the rights are as before", lambda: not wrong())
+            eventually("the rights are as before", lambda: not wrong(), 20)
         # Commands on the host read these files.
         derived = {"ca.pem": self.cluster.access.ca.read_text(), "local.token": self.cluster.access.token}
         return wrong() + [file for file, text in derived.items()
