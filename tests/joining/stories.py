@@ -14,6 +14,7 @@ from tests.harness.joined import PATIENCE
 from tests.joining.bad_input import BadInput  # noqa: F401
 from tests.joining.base import Story
 from tests.joining.clocks import Clocks  # noqa: F401
+from tests.joining.costs import Costs  # noqa: F401
 from tests.joining.restores import Restores  # noqa: F401
 from tests.joining.tokens import Tokens  # noqa: F401
 
