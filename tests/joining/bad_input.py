@@ -96,11 +96,13 @@ class BadInput(Story):
         # The line of `dui init` names only the first manager.
         tokens = {"no manager answers": town.for_workers, "majority": town.invite(last.host, "--uses", 1)}
         town.kill(*lost)
-        joiners = {cause: town.launch(self.host(), "join", token) for cause, token in tokens.items()}
+        joiners = {cause: town.launch(self.host(), "join", token, "--join-timeout", "0s")
+                   for cause, token in tokens.items()}
         for cause, node in joiners.items():
             town.until("the join ends", lambda node=node: node.process.wait(0))
             self.assertRegex(node.logged(), f"(?s){cause}.*same line again")
-        self.serve(*[town.run(node.host, *node.words) for node in (*lost, *joiners.values())])
+        back = [town.run(node.host, *node.words) for node in lost]
+        self.serve(*back, *[town.run(node.host, *node.words[:2]) for node in joiners.values()])
 
     def test_no_secret_is_in_a_log_a_process_list_or_a_backup(self) -> None:
         self.network()

@@ -3,7 +3,7 @@
 import pathlib
 from collections.abc import Sequence
 
-from tests.harness import joined, net, nodes, story
+from tests.harness import faults, joined, net, nodes, story
 
 
 class Story(story.Story):
@@ -26,6 +26,27 @@ class Story(story.Story):
 
     def host(self) -> net.Host:
         return net.Host(self.stage, next(self.numbers), bridge=self.bridge)
+
+    def move(self, host: net.Host) -> None:
+        host.sh("ip", "address", "flush", "dev", "eth0")
+        host.ip = f"10.77.0.{next(self.numbers)}"
+        host.sh("ip", "address", "add", f"{host.ip}/24", "dev", "eth0")
+
+    def set_clock(self, host: net.Host, offset: str) -> list[str]:
+        """Returns the variables with which a process follows the clock of its host."""
+        file = self.stage.dir / f"clock{host.number}"
+        file.with_suffix(".new").write_text(offset)
+        file.with_suffix(".new").replace(file)
+        return [f"LD_PRELOAD={faults.faketime()}", f"FAKETIME_TIMESTAMP_FILE={file}", "FAKETIME_CACHE_DURATION=1",
+                "FAKETIME_DONT_FAKE_MONOTONIC=1"]
+
+    def restart(self, some: list[joined.Node], offset: str) -> list[joined.Node]:
+        """Kills all of these nodes, and then starts them with this clock."""
+        self.town.kill(*some)
+        started = [self.town.launch(node.host, *node.words, env=self.set_clock(node.host, offset)) for node in some]
+        for node in started:
+            self.town.logs(node, "ready")
+        return started
 
     def background(self, host: net.Host, argv: Sequence[object]) -> tuple[nodes.Process, pathlib.Path]:
         """Starts a program. Returns it, and the file with its output."""

@@ -92,7 +92,8 @@ class Trials:
         if offset not in REFUSED_CLOCKS:
             self.town.until(f"it serves with a clock of {offset}", lambda: self.town.serves(self.host))
             self.town.dui(self.host, "members", env=env)
-        self.town.until("it runs or ends", lambda: '"ready"' in node.logged() or node.process.wait(0))
+        else:
+            self.show.must("join_waiting" in node.logged(), f"a join waits for a clock of {offset} to be set")
         self.town.kill(node)
         node = self.town.run(self.host, *node.words)
         self.show.must(self.town.serves(self.host), f"a clock of {offset} is named; once it is set, the line works")

@@ -16,6 +16,7 @@ from tests.joining.base import Story
 from tests.joining.clocks import Clocks  # noqa: F401
 from tests.joining.costs import Costs  # noqa: F401
 from tests.joining.restores import Restores  # noqa: F401
+from tests.joining.returns import Returns  # noqa: F401
 from tests.joining.tokens import Tokens  # noqa: F401
 
 PYTHON_WRITER = """
@@ -191,11 +192,6 @@ class Hosts(Story):
         self.assertRaises(ssl.SSLCertVerificationError, town.certificate, host)
         town.ca = files / "ca.pem"
         self.assertTrue(town.serves(host))
-
-    def move(self, host: net.Host) -> None:
-        host.sh("ip", "address", "flush", "dev", "eth0")
-        host.ip = f"10.77.0.{next(self.numbers)}"
-        host.sh("ip", "address", "add", f"{host.ip}/24", "dev", "eth0")
 
     def test_a_certificate_follows_a_changed_address(self) -> None:
         _, running_manager, manager, running_worker, worker = self.begin(3, 2)
