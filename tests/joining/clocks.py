@@ -69,5 +69,7 @@ class Clocks(Story):
             town.settle()
             town.until("the condition ends", lambda node=refuses: not self.blames_a_clock(node))
             self.serve(worker)
-            town.dui(manager.host, "put", "offset", f"was {offset}")
+            # Until the manager reads the worker's clock again, it may think that its own is ahead.
+            put = ("put", "offset", f"was {offset}")
+            town.until("a write", lambda put=put: town.attempt(manager.host, *put).returncode == 0)
             self.all_have("offset", f"was {offset}")
