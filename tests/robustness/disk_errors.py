@@ -478,12 +478,15 @@ def at_start(new, facts, point, error):
             # A host stores its papers and its tokens beside the election, or after it.
             if HOST_FILES.search(file) and file.endswith(".new"):
                 with contextlib.suppress(FellShort):
-                    sample.wait("said", sample.named, 3)
+                    sample.wait("the call is made", sample.injected, 3)
+            # The log follows the call. A call that fails just before the kill cannot be named any more.
+            is_rewritten = file in REWRITTEN and not old.samefile(f"{sample.data}{file}")
+            if (is_in_time := sample.injected()) and not is_rewritten:
+                with contextlib.suppress(FellShort):
+                    sample.wait("said", sample.named, 5)
             sample.kill()
-            named = sorted(sample.named())
-            came = "retried: " + ",".join(named) if named else "went on"
-            if came == "went on" and file in REWRITTEN and not old.samefile(f"{sample.data}{file}"):
-                came = "retried: written anew"
+            named = sorted(sample.named()) or ["written anew"] * is_rewritten
+            came = "retried: " + ",".join(named) if named else "went on" if is_in_time else "went on until the kill"
         else:
             came = f"exit {sample.node.process.exit}"
             if sample.node.process.exit == 78:
