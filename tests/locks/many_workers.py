@@ -18,6 +18,7 @@ from tests.harness.joined_crowd import MANAGERS, PATIENCE_S, Hosts
 from tests.harness.scales import memory_mib
 
 WORKERS = 600
+AT_ONCE = 300
 TTL_S = 15
 # So many clients start at a time, and so many of the later workers. All of them share the cores of one machine.
 BATCH = 20
@@ -112,7 +113,7 @@ async def expel(show: verdict.Show, town: Hosts, place: int) -> None:
 
 
 async def play(show: verdict.Show, count: int) -> None:
-    town, clients, at_once = Hosts(show), [], count // 2
+    town, clients, at_once = Hosts(show), [], min(count, AT_ONCE)
     token = town.dui("token", "create", "--role", "write", "--name", "app").strip()
     managers = [Port(town, place, token) for place in range(MANAGERS)]
 
@@ -159,5 +160,5 @@ if __name__ == "__main__":
     chosen = parser.parse_args().workers
     if chosen < WORKERS:
         verdict.trial(f"--workers {chosen}")
-    limits = [f"{chosen} workers of `dui join`, half of them at once; leases of {TTL_S} s"]
+    limits = [f"{chosen} workers of `dui join`, up to {AT_ONCE} at once; leases of {TTL_S} s"]
     verdict.run("many-workers", lambda show: main(show, chosen), namespace=False, limits=limits)
