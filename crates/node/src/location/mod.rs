@@ -178,7 +178,7 @@ impl Rules {
         left_open || self.advertise == Some(Place::Auto)
     }
 
-    /// As [`View::family`]. But a node returns to its cluster with the IP version that it had, unless
+    /// As [`View::family`]. But a node returns with the IP version of its earlier run, unless
     /// a setting hints at the other. At a boot, IPv6 often works before DHCP has answered.
     fn family(&self, view: &View<'_>) -> Option<bool> {
         view.family(&self.bind).or_else(|| {
@@ -189,7 +189,7 @@ impl Rules {
                 Host::Name(_) => false,
             });
             let is_told = has_other || self.advertise.is_some() || self.pod_ip.is_some();
-            (view.knows_peers() && !is_told).then_some(ipv4)
+            (!is_told).then_some(ipv4)
         })
     }
 
