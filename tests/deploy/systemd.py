@@ -4,14 +4,17 @@
 
 A node in another container watches what becomes of the service. `Stops` and `Keys` stop and
 upgrade the services of several machines, and need Go for their clients. `Joining` installs the
-Debian package, and runs `dui init` and `dui join`.
+Debian package, and runs `dui init` and `dui join`. `Boots` reboots such machines with a late
+network or a wrong clock. Only the service sees that clock, through libfaketime.
 """
 
+import datetime
 import json
 import os
 import pathlib
 import re
 import shutil
+import subprocess
 import tempfile
 import time
 import unittest
@@ -32,7 +35,7 @@ def setUpModule():
     containers.build(BINARY, IMAGE)
     unittest.addModuleCleanup(docker, "image", "rm", "--force", IMAGE)
     # Later releases cannot run with the first version of control groups.
-    machines.image(MACHINE, "bookworm", ["systemd", "systemd-sysv", "dbus"])
+    machines.image(MACHINE, "bookworm", ["systemd", "systemd-sysv", "dbus", "iproute2", "libfaketime"])
     unittest.addModuleCleanup(docker, "image", "rm", "--force", MACHINE)
 
 
@@ -279,15 +282,16 @@ class Keys(Story):
 
 
 class Host(machines.Machine):
-    """A machine that has just got the Debian package."""
+    """A machine that has just got the Debian package, or that starts from an `image` with it."""
 
-    def __init__(self, story, name):
+    def __init__(self, story, name, image=None):
         flags = [*SYSTEMD, "--network", story.network, "--hostname", name]
-        super().__init__(MACHINE, "/lib/systemd/systemd", flags=flags)
+        super().__init__(image or MACHINE, "/lib/systemd/systemd", flags=flags)
         story.addCleanup(self.end)
         wait_for_boot(self)
-        self.copy(story.package, "/dui.deb")
-        self.install()
+        if not image:
+            self.copy(story.package, "/dui.deb")
+            self.install()
 
     def install(self):
         self.sh("dpkg", "--force-unsafe-io", "--install", "/dui.deb")
@@ -314,8 +318,50 @@ class Host(machines.Machine):
         """The files of the node that are not the service's alone."""
         return self.sh("find", "/var/lib/dui", "!", "-user", "dui", "-o", "!", "-group", "dui", "-o", "-perm", "/077")
 
+    def write(self, path, text):
+        self.sh("sh", "-c", 'mkdir -p "${0%/*}" && printf "%s" "$1" >"$0.new" && mv "$0.new" "$0"', path, text)
 
-class Joining(unittest.TestCase):
+    def reboot(self):
+        docker("restart", "-t", 30, self.container)
+        net.wait_for("systemd answers", lambda: self.tries("systemctl", "show", "dui")[0] == 0, 60)
+
+    def has_logged(self, event):
+        """Whether the current process of the service has logged this."""
+        return event in self.sh("journalctl", "--output", "cat", f"_SYSTEMD_INVOCATION_ID={self.shown('InvocationID')}")
+
+    def boots_without_address(self, *commands):
+        """Each boot takes the address away, and runs `commands`. Returns the address with its prefix."""
+        steps = "".join(f"ExecStart={it}\n" for it in ("ip -4 address flush dev eth0", *commands))
+        self.write("/etc/systemd/system/late.service",
+                   f"[Unit]\nBefore=dui.service\n[Service]\nType=oneshot\nRemainAfterExit=yes\n{steps}"
+                   "[Install]\nWantedBy=multi-user.target\n")
+        self.sh("systemctl", "enable", "late")
+        return self.address()
+
+    def address(self):
+        return self.sh("ip", "-4", "-brief", "address", "show", "eth0").split()[2]
+
+    def allow_false_clock(self):
+        """From its next start on, the service has the clock of `set_clock`. That needs a dynamic binary."""
+        if "libc.so" not in self.tries("ldd", "/usr/bin/dui")[1]:
+            self.copy(lab.test_binary(), "/usr/local/bin/dui")
+            self.sh("mv", "/usr/local/bin/dui", "/usr/bin/dui")
+        library = self.sh("find", "/usr/lib", "-name", "libfaketime.so.1")
+        self.write("/etc/systemd/system/dui.service.d/clock.conf",
+                   f"[Service]\nEnvironment=LD_PRELOAD={library} FAKETIME_TIMESTAMP_FILE=/etc/dui/clock "
+                   "FAKETIME_CACHE_DURATION=1 FAKETIME_DONT_FAKE_MONOTONIC=1\n")
+
+    def set_clock(self, days):
+        self.write("/etc/dui/clock", f"{days:+}d\n")
+
+    def days_off(self):
+        """How wrong the clock was in the service's latest line `ready`."""
+        lines = self.sh("journalctl", "--unit", "dui", "--output", "cat").splitlines()
+        latest = [json.loads(it) for it in lines if '"event":"ready"' in it][-1]
+        return round((datetime.datetime.fromisoformat(latest["ts"]).timestamp() - time.time()) / 86_400)
+
+
+class Packaged(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         target = cls.enterClassContext(tempfile.TemporaryDirectory(dir=lab.out()))
@@ -328,6 +374,8 @@ class Joining(unittest.TestCase):
     def hosts(self, *names):
         return containers.together(lambda name: Host(self, name), names)
 
+
+class Joining(Packaged):
     def test_three_lines_make_a_cluster_that_outlives_restarts_and_the_same_lines(self):
         ann, bo, cy, di = hosts = self.hosts("ann", "bo", "cy", "di")
         manager, worker = ann.init()
@@ -407,6 +455,135 @@ class Joining(unittest.TestCase):
         ann.install()
         self.assertEqual(len(ann.init("--restore", "/root/backup", "--secrets", "/root/secrets")), 2)
         self.assertEqual(ann.sh("dui", "get", "--consistent", "colour"), "blue")
+
+
+class Boots(Packaged):
+    def cluster(self, *names):
+        """Machines that are all managers, and log JSON."""
+        first, *others = hosts = self.hosts(*names)
+        line, _ = first.init("--log-format", "json")
+        for host in others:
+            host.sh(*line, "--log-format", "json")
+        self.are_whole(*hosts)
+        return hosts
+
+    def are_whole(self, *hosts):
+        """Waits until each host sees all, and takes a write at its network address, with a valid certificate."""
+        def new_token():
+            code, token = hosts[0].tries("dui", "token", "create", "--role", "write", "--name", f"t{time.time_ns()}")
+            return code == 0 and token
+
+        def is_whole(host):
+            at = "--addr", f"https://{host.address().split('/')[0]}:7777", "--ca-file", "/var/lib/dui/ca.pem"
+            write = "env", f"DUI_TOKEN={token}", "dui", "put", "--consistent", "colour", "blue", *at
+            return host.tries(*write)[0] == 0 and len(host.alive()) == len(hosts)
+
+        token = net.wait_for("the first host makes a token", new_token, 90)
+        for host in hosts:
+            try:
+                net.wait_for("the host is a whole member", lambda host=host: is_whole(host), 90)
+            except lab.FellShort as late:
+                self.fail(f"{late}\n{host.sh('journalctl', '--unit', 'dui', '--output', 'cat', '--lines', 30)}")
+
+    def test_a_late_address_is_awaited_beyond_the_time_out_of_the_start(self):
+        ann, bo = self.hosts("ann", "bo")
+        bo.sh(*ann.init()[1])
+        members, address = bo.alive(), bo.boots_without_address()
+        bo.write("/etc/systemd/system/dui.service.d/hurry.conf", "[Service]\nTimeoutStartSec=5s\n")
+        bo.reboot()
+        net.wait_for("the status says why", lambda: "no IPv4 address" in bo.shown("StatusText"), 60)
+        wait_for_boot(bo)
+        net.wait_for("systemd tries again", lambda: bo.shown("NRestarts") != "0", 60)
+        self.assertIn("journalctl -u dui", bo.refusal("dui", "status"))
+        bo.sh("rm", "/etc/systemd/system/dui.service.d/hurry.conf")
+        bo.sh("systemctl", "daemon-reload")
+        bo.sh("systemctl", "stop", "dui")
+        bo.sh("systemctl", "start", "--no-block", "dui")
+        net.wait_for("it waits again", lambda: bo.has_logged("address_awaited"), 60)
+        process = bo.shown("MainPID")
+        bo.sh("ip", "address", "add", address, "dev", "eth0")
+        self.are_whole(ann, bo)
+        self.assertEqual([bo.shown(it) for it in ("ActiveState", "StatusText", "MainPID")], ["active", "", process])
+        self.assertEqual(bo.alive()["bo"], members["bo"])
+
+    def test_a_host_moves_to_a_private_interface_that_comes_after_the_public_one(self):
+        ann, bo = self.hosts("ann", "bo")
+        bo.sh(*ann.init()[1])
+        self.are_whole(ann, bo)
+        # This network ends in the machine itself.
+        address = bo.boots_without_address(
+            "ip link add public up type veth peer name nowhere", "ip link set nowhere up",
+            "ip address add 10.78.0.2/24 dev public", "ip route add default via 10.78.0.254")
+        bo.reboot()
+        net.wait_for("it has started at the public address", lambda: bo.has_logged("10.78.0.2:7781"), 60)
+        bo.sh("ip", "address", "add", address, "dev", "eth0")
+        self.are_whole(ann, bo)
+        self.assertEqual(bo.shown("NRestarts"), "0")
+
+    def boot_with_clock(self, days, *hosts):
+        def boot(host):
+            host.set_clock(days)
+            host.reboot()
+            net.wait_for("the service has started", lambda: host.has_logged('"ready"'), 60)
+            self.assertEqual(host.days_off(), days)
+
+        containers.together(boot, hosts)
+
+    def test_managers_return_after_one_boot_with_a_clock_30_days_ahead(self):
+        hosts = self.cluster("ann", "bo", "cy")
+        for host in hosts:
+            host.allow_false_clock()
+        for some in hosts[:1], hosts:
+            self.boot_with_clock(30, *some)
+            self.boot_with_clock(0, *some)
+            self.are_whole(*hosts)
+
+    def test_a_manager_that_boots_90_days_behind_serves_when_its_clock_is_set(self):
+        [ann] = self.cluster("ann")
+        ann.allow_false_clock()
+        self.boot_with_clock(-90, ann)
+        net.wait_for("it leads", lambda: ann.has_logged("leader_changed"), 60)
+        # How long NTP takes. Meanwhile the node renews its certificate.
+        time.sleep(5)
+        ann.set_clock(0)
+        self.are_whole(ann)
+        self.assertEqual(ann.shown("NRestarts"), "0")
+
+    def test_a_join_outlasts_a_manager_that_is_down_for_20_seconds(self):
+        ann, bo = self.hosts("ann", "bo")
+        _, line = ann.init()
+        ann.sh("systemctl", "stop", "dui")
+        joining = subprocess.Popen(["docker", "exec", bo.container, *line], stdout=subprocess.PIPE,
+                                   stderr=subprocess.STDOUT, text=True)
+        self.addCleanup(joining.kill)
+        time.sleep(20)
+        ann.sh("systemctl", "start", "dui")
+        said, _ = joining.communicate(timeout=120)
+        self.assertEqual(joining.returncode, 0, said)
+        self.are_whole(ann, bo)
+
+    def test_machines_from_one_image_with_the_package_all_join(self):
+        model, image = Host(self, "model"), f"{IMAGE}-copied"
+        [copied] = model.alive().values()
+        docker("stop", "-t", 30, model.container)
+        docker("commit", model.container, image)
+        self.addCleanup(docker, "image", "rm", "--force", image)
+        ann, *others = hosts = containers.together(lambda name: Host(self, name, image), ["ann", "bo", "cy"])
+        self.assertEqual({one for host in hosts for one in host.alive().values()}, {copied})
+        _, line = ann.init()
+        for host in others:
+            host.sh(*line)
+        self.are_whole(*hosts)
+        self.assertEqual(len({copied, *ann.alive().values()}), 4)
+
+    def test_the_advice_for_a_stopped_service_names_it_to_every_user_and_a_bare_run_warns(self):
+        [ann] = self.cluster("ann")
+        ann.sh("systemctl", "stop", "dui")
+        for user in "root", "nobody":
+            advice = ann.refusal("runuser", "--user", user, "dui", "status")
+            self.assertRegex(advice, "/var/lib/dui.*systemctl start dui")
+        ann.sh("systemd-run", "--unit", "bare", "dui", "run")
+        net.wait_for("it warns", lambda: "systemctl start dui" in ann.sh("journalctl", "--unit", "bare"), 60)
 
 
 if __name__ == "__main__":

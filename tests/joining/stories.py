@@ -13,6 +13,7 @@ from tests.harness import joined, lab, net, nodes
 from tests.harness.joined import PATIENCE
 from tests.joining.bad_input import BadInput  # noqa: F401
 from tests.joining.base import Story
+from tests.joining.boots import Boots  # noqa: F401
 from tests.joining.clocks import Clocks  # noqa: F401
 from tests.joining.costs import Costs  # noqa: F401
 from tests.joining.restores import Restores  # noqa: F401

@@ -35,13 +35,13 @@ def provider(node, name):
 
 
 def start(show, host, *flags):
-    """The exit code of a node on a host, and its output. The code is None if the node runs."""
+    """The exit code of a node on a host, and its output. The code is None if the node runs, or waits."""
     log = show.dir / f"start-{len(show.processes)}.log"
     argv = host.inside(show.binary, "run", "--insecure", "--role", "worker", "--log-format", "json", *flags)
     node = show.spawn(argv, str(log))
     deadline = time.monotonic() + 10
     while node.wait(0.02) is None and time.monotonic() < deadline:
-        if '"event":"ready"' in log.read_text():
+        if any(f'"event":"{it}"' in log.read_text() for it in ("ready", "address_awaited")):
             node.kill()
             return None, log.read_text()
     return node.wait(0), log.read_text().strip()
@@ -229,7 +229,7 @@ def beside_docker(show):
         cluster.end()
 
 
-@case("--bind takes a subnet: the own address in it, or an error that lists what there is")
+@case("--bind takes a subnet: the own address in it, or a message that lists what there is")
 def subnets(show):
     hosts = net.hosts(show, 2)
     hosts[0].sh("ip", "address", "add", "10.78.0.1/24", "dev", "eth0")
@@ -240,9 +240,10 @@ def subnets(show):
     told = cluster.live[0].get("/v1/self")["address"]
     show.must(told == f"{hosts[0].ip}:7781", f"--bind 10.77.0.0/24: {told}")
     cluster.end()
-    for subnet, parts in (("10.99.0.0/24", (hosts[0].ip, "10.78.0.1")), ("10.78.0.0/24", ("10.78.0.1", "10.78.0.2"))):
+    for subnet, expected, parts in (("10.99.0.0/24", None, ("address_awaited", hosts[0].ip, "10.78.0.1")),
+                                    ("10.78.0.0/24", 78, ("10.78.0.1", "10.78.0.2"))):
         code, said = start(show, hosts[0], "--bind", subnet)
-        show.must(code == 78 and all(part in said for part in parts), f"--bind {subnet}: exit {code}, {said[:240]}")
+        show.must(code == expected and all(part in said for part in parts), f"--bind {subnet}: exit {code}, {said[:240]}")
 
 
 # --- 15: dui doctor ---
