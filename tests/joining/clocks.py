@@ -1,28 +1,12 @@
 """Clocks: a host whose wall clock was wrong by more than a day returns when the clock is right."""
 
-from tests.harness import faults, joined, net
+from tests.harness import joined
 from tests.joining.base import Story
 
 DAY_MS = 86_400_000
 
 
 class Clocks(Story):
-    def set_clock(self, host: net.Host, offset: str) -> list[str]:
-        """Returns the variables with which a process follows the clock of its host."""
-        file = self.stage.dir / f"clock{host.number}"
-        file.with_suffix(".new").write_text(offset)
-        file.with_suffix(".new").replace(file)
-        return [f"LD_PRELOAD={faults.faketime()}", f"FAKETIME_TIMESTAMP_FILE={file}", "FAKETIME_CACHE_DURATION=1",
-                "FAKETIME_DONT_FAKE_MONOTONIC=1"]
-
-    def restart(self, some: list[joined.Node], offset: str) -> list[joined.Node]:
-        """Kills all of these nodes, and then starts them with this clock."""
-        self.town.kill(*some)
-        started = [self.town.launch(node.host, *node.words, env=self.set_clock(node.host, offset)) for node in some]
-        for node in started:
-            self.town.logs(node, "ready")
-        return started
-
     def value(self, node: joined.Node, key: str) -> str:
         return self.town.attempt(node.host, "get", key).stdout.strip()
 
