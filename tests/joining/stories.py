@@ -9,7 +9,7 @@ import shutil
 import ssl
 import unittest
 
-from tests.harness import joined, lab, net, nodes
+from tests.harness import joined, lab, nodes
 from tests.harness.joined import PATIENCE
 from tests.joining.bad_input import BadInput  # noqa: F401
 from tests.joining.base import Story
