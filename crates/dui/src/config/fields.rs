@@ -17,7 +17,7 @@ use dui_services::catalog::{Definition, Subnet};
 use super::http::HttpConfig;
 
 /// The file in the data directory of a host that `dui init` or `dui join` has set up.
-pub(crate) const PAPERS: &str = "host.papers";
+pub(crate) const HOST_FILE: &str = "host.papers";
 /// The token for the commands of such a host.
 pub(crate) const TOKEN_FILE: &str = "local.token";
 
@@ -156,8 +156,8 @@ impl Config {
         let Some(dir) = &self.node.data_dir else {
             return Ok(false);
         };
-        // A node that has lost its papers must not start without protection.
-        Ok(has_file(dir, PAPERS)? || (has_file(dir, TOKEN_FILE)? && has_file(dir, "bulletin")?))
+        // A node that has lost that file must not start without protection.
+        Ok(has_file(dir, HOST_FILE)? || (has_file(dir, TOKEN_FILE)? && has_file(dir, "bulletin")?))
     }
 
     /// The ports of HTTP, with their names.

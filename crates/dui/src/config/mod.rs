@@ -9,6 +9,6 @@ mod setters;
 
 pub use fields::{Config, Program};
 #[cfg(feature = "http")]
-pub(crate) use fields::{PAPERS, TOKEN_FILE, has_file};
+pub(crate) use fields::{HOST_FILE, TOKEN_FILE, has_file};
 #[cfg(feature = "http")]
 pub(crate) use http::{HttpConfig, Way};

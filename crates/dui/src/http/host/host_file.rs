@@ -8,14 +8,14 @@ use dui_node::limited;
 use dui_trust::host::{HostFile, file};
 use dui_trust::messages::Credentials;
 
-use crate::config::PAPERS;
+use crate::config::HOST_FILE;
 use crate::files::access::{others_write, permissions, unreadable};
 use crate::files::text_file;
 
 const BYTES_MAX: u64 = 1 << 20;
 
 pub(super) fn read(dir: &Path) -> Result<Option<HostFile>, String> {
-    let path = dir.join(PAPERS);
+    let path = dir.join(HOST_FILE);
     let place = path.display();
     let failed = |error| format!("cannot read {place}: {}", unreadable(&path, &error));
     let file = match File::open(&path) {
@@ -41,7 +41,7 @@ pub(super) fn read(dir: &Path) -> Result<Option<HostFile>, String> {
 
 /// Whether `dui init --restore` has not finished in this data directory.
 pub fn awaits_backup(dir: &Path) -> Result<bool, String> {
-    let file = read(dir)?.ok_or_else(|| format!("{} is gone", dir.join(PAPERS).display()))?;
+    let file = read(dir)?.ok_or_else(|| format!("{} is gone", dir.join(HOST_FILE).display()))?;
     Ok(!file.is_listed)
 }
 

@@ -25,7 +25,7 @@ use tokio::time::sleep;
 
 use super::managers::Managers;
 use super::setup::{Settled, host_name};
-use crate::config::{Config, PAPERS};
+use crate::config::{Config, HOST_FILE};
 
 pub(crate) struct Renewer {
     machine: renewer::Renewer,
@@ -145,7 +145,7 @@ impl Renewer {
                         }
                         result = &mut storing => {
                             if let Some(error) = result.as_ref().err().filter(|_| !is_unstored) {
-                                tracing::warn!(target: "dui", event = "storage_failed", file = PAPERS, error);
+                                tracing::warn!(target: "dui", event = "storage_failed", file = HOST_FILE, error);
                             }
                             is_unstored = result.is_err();
                             self.machine.handle_stored(now().mono, result);
@@ -237,7 +237,7 @@ fn warn_unless_certified(name: &str, host: &Host) {
 }
 
 async fn store(files: SmallFiles, bytes: Vec<u8>) -> Result<(), String> {
-    let written = spawn_blocking(move || files.replace(PAPERS, bytes)).await;
+    let written = spawn_blocking(move || files.replace(HOST_FILE, bytes)).await;
     written
         .map_err(|why| why.to_string())?
         .map_err(|why| why.to_string())

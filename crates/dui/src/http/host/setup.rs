@@ -24,7 +24,7 @@ use tokio::task::spawn_blocking;
 use super::home::CA_FILE;
 use super::host_file::{self, read_secrets};
 use super::managers::Managers;
-use crate::config::{Config, PAPERS, TOKEN_FILE, Way, has_file};
+use crate::config::{Config, HOST_FILE, TOKEN_FILE, Way, has_file};
 use crate::error::NotStarted;
 
 /// A data directory with the file of a host, or one that is to get it. It is locked.
@@ -71,7 +71,7 @@ impl Host {
             && has_file(&dir, TOKEN_FILE)?
         {
             return Err(format!(
-                "data directory {} has lost its keys: put back a copy of its file {PAPERS}, however old, or join again with an empty directory",
+                "data directory {} has lost its keys: put back a copy of its file {HOST_FILE}, however old, or join again with an empty directory",
                 dir.display()
             ));
         }
@@ -229,7 +229,7 @@ impl Host {
         };
         if !error.keeps_file() {
             let files = self.reserved.files();
-            _ = spawn_blocking(move || files.remove(PAPERS)).await;
+            _ = spawn_blocking(move || files.remove(HOST_FILE)).await;
         }
         Err(match error {
             join::Error::TimedOut { .. } => NotStarted::unanswered(text(error)),
@@ -262,13 +262,13 @@ impl Host {
         let write = move |dir: &Path| {
             let stored = host_file::read(dir).ok().flatten();
             if stored.as_ref() != Some(&file) {
-                let written = files.replace(PAPERS, file.to_bytes());
+                let written = files.replace(HOST_FILE, file.to_bytes());
                 // The renewer stores the addresses later.
                 let addresses = file.addresses.clone();
                 if stored.is_none_or(|it| HostFile { addresses, ..it } != file) {
                     written?;
                 } else if let Err(error) = written {
-                    tracing::warn!(target: "dui", event = "storage_failed", file = PAPERS, %error);
+                    tracing::warn!(target: "dui", event = "storage_failed", file = HOST_FILE, %error);
                 }
             }
             let derived = file.credentials.iter().flat_map(|it| {
