@@ -156,7 +156,7 @@ impl Config {
         let Some(dir) = &self.node.data_dir else {
             return Ok(false);
         };
-        // A node that has lost that file must not start without protection.
+        // A node that has lost the file of its host must not start without protection.
         Ok(has_file(dir, HOST_FILE)? || (has_file(dir, TOKEN_FILE)? && has_file(dir, "bulletin")?))
     }
 
