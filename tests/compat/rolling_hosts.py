@@ -118,11 +118,16 @@ class RollingHosts(Rolling):
                 require(done.returncode == 0, f"dui keys at {node.name}: {done.stderr}")
                 rows = json.loads(done.stdout)["members"]
                 said = {row["name"]: row["keys"] for row in rows if row["state"] == "alive"}
-                require(said == own, f"dui keys of {self.build(node.host)} at {node.name} says {said}, not {own}")
+                due = own
+                if self.build(node.host) == "the release":
+                    # It reads shared entries, which hosts of this build do not write. So it must not name their keys.
+                    older = {it.name for it in fleet.cluster.live if self.build(it.host) == "the release"}
+                    due = {member: keys if member in older else None for member, keys in own.items()}
+                require(said == due, f"dui keys of {self.build(node.host)} at {node.name} says {said}, not {due}")
             return key
 
         key = str(eventually(f"{when}: dui keys is true", agreed))
-        self.show.say(f"     {when}: dui keys shows the one key of all {len(fleet.cluster.live)} nodes, at each")
+        self.show.say(f"     {when}: all {len(fleet.cluster.live)} nodes have one key, and dui keys is true at each")
         return key
 
     def token_comes_and_goes(self, asked: net.Host) -> None:
