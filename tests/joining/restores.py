@@ -69,7 +69,7 @@ class Restores(Story):
         town = self.town
         self.save(lost)
         manager = self.restore([lost], lost.host)
-        self.assertRegex(manager.logged(), f"(?s)shut out.*remove {town.data_dir(lost.host)}, .* --secrets FILE")
+        self.assertRegex(manager.out.read_text(), f"(?s)shut out.*remove {town.data_dir(lost.host)}, .* --secrets FILE")
         self.assertIn("CERTIFICATE_VERIFY_FAILED", str(town.write(manager.host)))
         town.kill(worker)
         self.fails("another cluster.*remove", worker.host, "join", manager.tickets()[1])

@@ -176,7 +176,8 @@ async fn greet(at: SocketAddr, mut backup: Option<Saved>, is_service: bool) -> R
         if awaits.map_err(Failure::failed)? != Some(false) {
             backup::restore_at(&client, &saved.file, saved.no_shared).await?;
             if !saved.has_secrets {
-                stderr::write(shut_out(dir, is_service).as_str());
+                // Not on stderr, where the log may be JSON. A closed stdout must not end the node.
+                _ = Screen::stdout().print(&shut_out(dir, is_service));
             }
         } else {
             stderr::write(
@@ -208,7 +209,7 @@ fn shut_out(dir: Option<PathBuf>, is_service: bool) -> Text {
         "stop this node"
     };
     let lines = [
-        "dui: without --secrets, this cluster has new secrets. If the backup is of a cluster of \"dui init\",",
+        "Without --secrets, this cluster has new secrets. If the backup is of a cluster of \"dui init\",",
         "all its hosts are shut out, its clients do not trust the new CA, and its admin tokens are revoked.",
         "If you have the file of \"dui backup --secrets\", and no manager was stolen, go back now:",
         &format!(
