@@ -22,7 +22,7 @@ use rand_chacha::ChaCha12Rng;
 
 use super::Membership;
 use super::act::{Act, Heard};
-use super::future::made_up;
+use super::ahead::made_up;
 use super::probe::Reason;
 use crate::bugs::Bug;
 use crate::clock::Now;

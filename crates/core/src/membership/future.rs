@@ -13,11 +13,10 @@
 
 use super::Membership;
 use super::act::Act;
+use super::ahead::{AHEAD_MAX_MS, is_ahead_of};
 use crate::clock::Now;
 use crate::id::Incarnation;
 
-/// How far an incarnation may be ahead of the wall clock, in ms.
-const AHEAD_MAX_MS: u64 = 24 * 3_600 * 1_000;
 /// The start of 2026. Hosts without a battery boot with an earlier time, and all with the same one.
 const PLAUSIBLE_FROM_MS: u64 = 1_767_225_600_000;
 
@@ -46,25 +45,4 @@ impl Membership {
         self.acts.push_back(Act::Refute);
         true
     }
-}
-
-/// Whether an incarnation is too far ahead of our clock.
-pub(crate) fn is_ahead(now: Now, incarnation: Incarnation) -> bool {
-    is_ahead_of(now.wall_ms, incarnation)
-}
-
-/// Whether `incarnation` replaces `held` although it is lower, because only `held` is in the future.
-pub(crate) fn corrects(now: Now, incarnation: Incarnation, held: Incarnation) -> bool {
-    is_ahead(now, held) && !is_ahead(now, incarnation)
-}
-
-/// Whether `incarnation` is too far ahead of our clock, and also higher than `held`, the stored
-/// incarnation. No node accepts such an incarnation. If this node raised its own incarnation that
-/// high, all other nodes would refuse this node.
-pub(super) fn made_up(now: Now, incarnation: Incarnation, held: Incarnation) -> bool {
-    incarnation > held && is_ahead(now, incarnation)
-}
-
-fn is_ahead_of(wall_ms: u64, incarnation: Incarnation) -> bool {
-    incarnation.0 > wall_ms.saturating_add(AHEAD_MAX_MS)
 }

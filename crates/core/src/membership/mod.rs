@@ -13,6 +13,7 @@
 
 mod act;
 mod addresses;
+mod ahead;
 mod awareness;
 mod claims;
 mod clones;
@@ -49,13 +50,13 @@ use crate::tuning::Tuning;
 use crate::types::{Event, ForgetError, ForgetReason, Histogram, Member, MemberState, Timer};
 use crate::wire::{MemberInfo, MemberRecord, Subject};
 pub(crate) use act::{Act, Cause, Heard};
+pub(crate) use ahead::{corrects, is_ahead};
 use claims::Claims;
 use crashes::Crashes;
 use damping::Damping;
 use entry::Entry;
 use failure_detector::FailureDetector;
 pub(crate) use forgotten::Forgotten;
-pub(crate) use future::{corrects, is_ahead};
 use reaper::Reaper;
 use retired::Retired;
 use rivals::Rivals;

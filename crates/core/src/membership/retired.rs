@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::future::corrects;
+use super::ahead::corrects;
 use crate::clock::{Mono, Now};
 use crate::id::{Incarnation, NodeId};
 use crate::wire::Subject;

@@ -9,8 +9,8 @@ use rand_chacha::ChaCha12Rng;
 
 use super::Membership;
 use super::act::{Act, Cause, Heard};
+use super::ahead::{corrects, is_ahead, made_up};
 use super::entry::Entry;
-use super::future::{corrects, is_ahead, made_up};
 use super::probe::Reason;
 use super::story::Fact;
 use crate::bugs::Bug;
