@@ -1,6 +1,6 @@
 //! Trial: what an operator and the world do to one cluster, and what must hold afterwards.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
@@ -40,8 +40,8 @@ enum Theme {
 struct Trial {
     cluster: Cluster,
     theme: Theme,
-    /// The tokens that the operator has created, and not revoked.
-    tokens: BTreeSet<String>,
+    /// The tokens that the operator has created and not revoked, and when each ends.
+    tokens: BTreeMap<String, u64>,
     /// The thieves that the operator wants out.
     unwanted: BTreeSet<Place>,
 }
@@ -49,7 +49,7 @@ struct Trial {
 struct Backup {
     roster: Arc<Roster>,
     standing: Standing,
-    tokens: BTreeSet<String>,
+    tokens: BTreeMap<String, u64>,
 }
 
 pub(super) fn run(seed: u64) -> Result<(), String> {
@@ -60,7 +60,7 @@ pub(super) fn run(seed: u64) -> Result<(), String> {
     let mut trial = Trial {
         cluster: Cluster::new(seed),
         theme,
-        tokens: BTreeSet::new(),
+        tokens: BTreeMap::new(),
         unwanted: BTreeSet::new(),
     };
     trial.cluster.hosts[HEIR].is_lost = true;
@@ -303,7 +303,7 @@ impl Trial {
     }
 
     fn change_token(&mut self, name: String) {
-        let edit = match self.tokens.contains(&name) {
+        let edit = match self.tokens.contains_key(&name) {
             true => Edit::RevokeToken(name.clone()),
             false => Edit::AddToken(Token {
                 name: name.clone(),
@@ -313,9 +313,16 @@ impl Trial {
         };
         if self.cluster.roster.is_used()
             && self.cluster.commit(&edit).is_some()
-            && !self.tokens.remove(&name)
+            && self.tokens.remove(&name).is_none()
         {
-            self.tokens.insert(name);
+            let made = self
+                .cluster
+                .roster
+                .token_list()
+                .tokens
+                .iter()
+                .find(|it| it.name == name);
+            self.tokens.insert(name, made.unwrap().expires_ms.unwrap());
         }
     }
 
@@ -376,14 +383,21 @@ impl Trial {
                 check(self, *place, &members).map_err(|why| named(*place, why))?;
             }
         }
-        let listed = self
-            .cluster
-            .roster
-            .token_list()
+        // A token that was made under a clock that was behind has ended by the right one, and may go.
+        let (now_ms, all) = (
+            self.cluster.now(0).wall_ms,
+            &self.cluster.roster.token_list().tokens,
+        );
+        let listed = all
+            .iter()
+            .filter(|it| it.is_valid(now_ms))
+            .map(|it| &it.name);
+        let due = self
             .tokens
             .iter()
-            .map(|it| &it.name);
-        match listed.eq(&self.tokens) {
+            .filter(|it| now_ms < *it.1)
+            .map(|it| it.0);
+        match listed.eq(due) {
             true => Ok(()),
             false => Err("the roster has lost a token".into()),
         }
