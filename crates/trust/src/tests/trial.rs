@@ -20,8 +20,9 @@ const JUMPS_MS: [i64; 6] = [
     -90 * 24 * HOUR_MS,
 ];
 const STORM_TICKS: u64 = 240;
-/// Three minutes. A renewal by age alone takes at least thirty.
-const HEALING_TICKS: u64 = 720;
+/// Six minutes. A thief can hold each step of two rotations for 30 s, and meanwhile relay gossip to a
+/// host that has missed the new key. A renewal by age alone takes at least thirty minutes.
+const HEALING_TICKS: u64 = 1_440;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Theme {
