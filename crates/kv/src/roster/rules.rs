@@ -138,7 +138,9 @@ impl Roster {
                 Self::default().visit(visit, world, &mut patch)?;
             }
             Edit::Expel(target) => {
-                for host in self.named(target, world)? {
+                let hosts = self.named(target, world)?;
+                patch.rotation = self.leap(&hosts, world);
+                for host in hosts {
                     self.expel(&host.id, &mut patch);
                 }
             }
@@ -408,14 +410,36 @@ impl Roster {
 
     /// Takes over what a host has seen and this roster has not, because it is from a backup.
     fn catch_up(&self, standing: &Standing, patch: &mut Patch) {
-        if standing.step > self.rotation.step {
+        // In this roster's own past, nobody got the key of the goal without all expulsions.
+        let is_of_lost_cluster = standing.step.saturating_add(2) >= self.rotation.goal
+            && self
+                .last_expelled(super::state::RECALLED_MAX)
+                .iter()
+                .any(|id| !standing.expelled.contains(id));
+        if standing.step > self.rotation.step || is_of_lost_cluster {
             // A host that was expelled since the restore may have the keys of that step too.
-            let step = standing.step;
+            let step = standing.step.max(self.rotation.step);
             patch.rotation = Some(Rotation { step, goal: step }.begun());
         }
         for id in &standing.expelled {
             self.expel(id, patch);
         }
+    }
+
+    /// Only the seals of earlier hosts tell a restored roster which keys the lost cluster has used.
+    /// If none of them is live, the expulsion of one begins at a step that no cluster can have reached.
+    fn leap(&self, going: &[&Host], world: &World) -> Option<Rotation> {
+        let all = self.hosts.values();
+        let founders = all.filter(|it| it.is_manager && it.invitation.is_empty());
+        let restored_ms = founders.clone().map(|it| it.joined_ms).max()?;
+        let (gone, staying): (Vec<_>, Vec<_>) = (self.hosts())
+            .filter(|it| it.joined_ms < restored_ms)
+            .partition(|it| going.contains(it));
+        // A rotation has three steps, and takes longer than a millisecond.
+        let step = restored_ms.checked_mul(3)?;
+        let is_blind = founders.count() > 1 && !staying.iter().any(|it| (world.is_live)(&it.node));
+        (is_blind && !gone.is_empty() && step > self.rotation.goal)
+            .then_some(Rotation { step, goal: step })
     }
 
     /// The row that a full roster gives up. If its host returns, the seal lets it in.

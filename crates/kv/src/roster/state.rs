@@ -7,7 +7,7 @@ use super::rotation::Rotation;
 use super::rows::{Host, Invitation, Patch, Standing, Token, TokenList};
 
 /// How many expelled hosts a standing names.
-const RECALLED_MAX: usize = 64;
+pub(super) const RECALLED_MAX: usize = 64;
 
 type Table<T> = BTreeMap<Arc<str>, Arc<T>>;
 
@@ -76,7 +76,7 @@ impl Roster {
         self.expelled.contains_key(id)
     }
 
-    fn last_expelled(&self, count: usize) -> Vec<String> {
+    pub(super) fn last_expelled(&self, count: usize) -> Vec<String> {
         let first = self.expelled.len().saturating_sub(count);
         let mut last: Vec<_> = self.expelled.iter().filter(|it| *it.1 >= first).collect();
         last.sort_by_key(|it| it.1);

@@ -243,6 +243,51 @@ fn a_roster_from_a_backup_learns_of_later_hosts_and_expulsions() {
 }
 
 #[test]
+fn after_a_restore_no_expulsion_leads_to_a_key_of_the_lost_cluster() {
+    for (has_witness, first, second) in [
+        (false, "early", "thief"),
+        (true, "early", "thief"),
+        (true, "thief", "early"),
+    ] {
+        let mut lost = Leader::founded();
+        let node = if has_witness { "live" } else { "" }.into();
+        let witness = lost
+            .joins(
+                Host {
+                    node,
+                    ..host("ann")
+                },
+                "any",
+            )
+            .unwrap();
+        let [_, thief] = ["early", "thief"].map(|it| lost.joins(host(it), "any").unwrap());
+        let mut restored = lost.clone();
+        lost.expel("early").unwrap();
+        lost.advance(3);
+        let [witness, thief] = [witness, thief].map(|it| lost.returns(&it).unwrap());
+
+        let host = Host {
+            is_manager: true,
+            joined_ms: 50,
+            ..host("heir")
+        };
+        restored
+            .returns(&Standing {
+                host,
+                ..Standing::default()
+            })
+            .unwrap();
+        restored.expel(first).and(restored.expel(second)).unwrap();
+        restored.advance(3);
+        if has_witness {
+            restored.returns(&witness).unwrap();
+        }
+        let goal = restored.store.roster().rotation().goal;
+        assert!(keys_at(goal) > keys_at(thief.step), "{has_witness}");
+    }
+}
+
+#[test]
 fn tokens_have_one_name_each_and_a_limit_until_they_expire() {
     let mut leader = Leader::default();
     let token = |name: &str, line: &str| {
