@@ -14,6 +14,7 @@
 //! [state].
 
 mod answer;
+mod arrivals;
 mod budget;
 mod clock_gate;
 mod clocks;
@@ -211,9 +212,16 @@ impl Entries {
     /// previous run of the node.
     pub(crate) fn load(&mut self, now: Now, entries: Vec<Entry>, reckoned_ms: Option<u64>) {
         let State {
-            me, gate, store, ..
+            me,
+            gate,
+            store,
+            arrivals,
+            ..
         } = &mut self.state;
-        let versions = entries.iter().map(Entry::version);
+        let (versions, bound_ms) = (entries.iter().map(Entry::version), gate.bound_ms(now));
+        for version in versions.clone() {
+            arrivals.handle_loaded(version.timestamp, bound_ms);
+        }
         let last_own = versions
             .filter(|version| version.origin == *me)
             .map(|version| version.timestamp)

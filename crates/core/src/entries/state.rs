@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use rand_chacha::ChaCha12Rng;
 
+use super::arrivals::Arrivals;
 use super::budget::Budget;
 use super::clock_gate::ClockGate;
 use super::contacts::Contacts;
@@ -101,6 +102,7 @@ pub(super) struct State {
     pub(super) tickets: Tickets,
     pub(super) budget: Budget,
     pub(super) gate: ClockGate,
+    pub(super) arrivals: Arrivals,
     pub(super) parting: Parting,
     pub(super) acts: VecDeque<Act>,
     /// Rumors that wait for their large entry to arrive. Each rumor is stored with the
@@ -123,6 +125,7 @@ impl State {
             tickets: Tickets::default(),
             budget: Budget::new(config.bytes_max, config.tombstone_bytes_max),
             gate: ClockGate::new(now, me, config.ahead_max),
+            arrivals: Arrivals::new(now),
             parting: Parting::new(contacts),
             acts: VecDeque::new(),
             large: BTreeMap::new(),
@@ -225,6 +228,10 @@ impl State {
     /// Merges an entry into the store, and reports the change to the application. `found`
     /// is the result of `Store::search` for the entry's key.
     pub(super) fn take_in(&mut self, now: Now, found: Found, entry: Entry) -> Merged {
+        if entry.version().timestamp > self.store.latest() {
+            self.arrivals
+                .handle_highest(now.mono, entry.version().timestamp);
+        }
         let at_ms = self.gate.running_out_ms(now);
         let merged = self.store.merge(at_ms, found, entry);
         if let Merged::News { now: entry, before } = &merged {

@@ -6,16 +6,18 @@
 //! ```
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
+use super::arrivals::Arrivals;
 use super::gossip::{self, Gossip};
 use super::held::Cost;
 use super::pending::{Durable, Taken};
 use super::state::{Act, Moment, State};
 use super::store::{Due, Found, Merged};
-use crate::clock::{Mono, Now};
+use crate::clock::{Mono, Now, Timestamp};
 use crate::entry::{
-    Acks, CONTENT_TYPE_BYTES_MAX, Change, Entry, Kind, Lost, PendingWrite, VALUE_BYTES_MAX, Wanted,
-    Write, WriteError, Written, names_of,
+    Acks, CONTENT_TYPE_BYTES_MAX, Change, Entry, Kind, Lost, PendingWrite, VALUE_BYTES_MAX,
+    Version, Wanted, Write, WriteError, Written, names_of,
 };
 use crate::types::{Event, Output};
 
@@ -219,13 +221,23 @@ pub(super) fn store_next(state: &mut State, now: Mono) {
 /// Called after a wrong clock was corrected. Gives new timestamps to the writes that were
 /// made while the clock was wrong.
 pub(super) fn stamp_anew(state: &mut State, gossip: &mut Gossip, now: Now, bound_ms: u64) {
+    // An older tombstone could be dropped before the others have it.
+    let earliest_ms = now.wall_ms.saturating_sub(state.store.life_ms() / 2);
     for entry in state.store.ahead_of(bound_ms) {
-        let version = state.gate.next_version(now);
+        let written_ms = state.arrivals.written_ms(now, entry.version().timestamp);
+        let timestamp = Timestamp::from_ms(written_ms.max(earliest_ms));
+        let version = Version {
+            timestamp,
+            origin: state.me,
+        };
+        // The time to live counts from now.
+        let age = Duration::from_millis(now.wall_ms.saturating_sub(timestamp.ms()));
+        let ttl = entry.ttl().map(|ttl| ttl.saturating_add(age));
         let anew = match entry.kind() {
             Kind::Tombstone => Entry::tombstone(entry.key(), version),
             Kind::Value | Kind::Expired => {
                 let (value, content_type) = (entry.value(), entry.content_type());
-                let anew = Entry::value_of(entry.key(), version, value, content_type, entry.ttl());
+                let anew = Entry::value_of(entry.key(), version, value, content_type, ttl);
                 match entry.kind() {
                     Kind::Expired => anew.expired(),
                     _ => anew,
@@ -239,4 +251,5 @@ pub(super) fn stamp_anew(state: &mut State, gossip: &mut Gossip, now: Now, bound
         state.pending.drop(entry);
     }
     state.store.find_latest();
+    state.arrivals = Arrivals::new(now.mono);
 }

@@ -201,6 +201,32 @@ fn a_write_from_the_future_is_stamped_anew_on_each_node_and_never_returns_from_a
 }
 
 #[test]
+fn a_write_that_is_stamped_anew_late_replaces_no_newer_one() {
+    for (seed, (writer, is_off)) in [("ann", false), ("ann", true), ("cy", false), ("cy", true)]
+        .into_iter()
+        .enumerate()
+    {
+        let mut town = Town::of(seed as u64, THREE);
+        restart(&mut town, &THREE, 20 * DAY_MS);
+        put(town.run(secs(10)), "colour", writer, "early");
+        town.run(secs(1));
+        if is_off {
+            town.kill("cy");
+        }
+        restart(&mut town, &["ann", "bo"], 0);
+        town.run(secs(30)).partition(&["cy"]);
+        put(&mut town, "colour", "ann", "late");
+        town.run(secs(5)).set_clock_ahead("cy", 0).heal();
+        if is_off {
+            town.start("cy");
+        }
+        assert!(equal(town.run(secs(120)), &THREE), "seed {seed}");
+        let colour = get(&mut town, "colour", "cy");
+        assert_eq!(colour.as_deref(), Some("late"), "seed {seed}");
+    }
+}
+
+#[test]
 fn whatever_the_clocks_have_done_all_are_members_once_they_are_right() {
     let seeds = std::env::var("DUI_CLOCK_SEEDS").map_or(20, |it| it.parse().unwrap());
     for seed in 0..seeds {

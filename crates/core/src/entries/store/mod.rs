@@ -270,6 +270,11 @@ impl Store {
         self.latest
     }
 
+    /// How long a tombstone is kept.
+    pub(crate) fn life_ms(&self) -> u64 {
+        self.life_ms
+    }
+
     /// Fingerprint of all entries, or 0 if there are none.
     pub(crate) fn fingerprint(&self) -> u64 {
         self.by_name.print().sum
