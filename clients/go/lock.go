@@ -18,11 +18,9 @@ const (
 	lockRound = 20 * time.Second
 	// Wait after an error, before the client asks again.
 	lockPause = 100 * time.Millisecond
-	// The first number says how often a lease is renewed in its time to live. The second
-	// one says how many nodes the client can ask without an answer before the next renewal
-	// is due. The third one is the maximum number of tries in the time to live, if nodes
-	// refuse at once.
-	renewals, renewalTries, renewalTriesMax = 3, 2, 20
+	// Divisors of the time to live: for the interval between renewals, for the silence after
+	// which the next node is asked too, and for the pause after all nodes have refused.
+	renewals, renewalTries, renewalTriesMax = 4, 6, 20
 )
 
 // LockOptions are the options of a lock or an election. The zero value, or nil, is
@@ -318,32 +316,64 @@ func (k *kept) isLost() bool {
 }
 
 // renew renews a lease until the context is done, or until the lease may have ended. In
-// the second case it returns true.
+// the second case it returns true. A slow renewal stays open beside the next one, because
+// its answer still counts.
 func (c *Client) renew(ctx context.Context, lease Lease, ends time.Time) bool {
 	request := call{method: http.MethodPut, path: "/v1/leases/" + escape(lease.ID)}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	type try struct {
+		asked   time.Time
+		address string
+		err     error
+	}
+	answers, failures := make(chan *try), 0
+	// The latest renewal, unless it has succeeded.
+	var latest *try
 	// A slow answer has used up a part of the interval already.
-	untilDue := func() time.Duration { return time.Until(ends) - lease.TTL + lease.TTL/renewals }
-	pause := untilDue()
+	due := ends.Add(lease.TTL/renewals - lease.TTL)
 	for {
-		if left := time.Until(ends); left < pause {
-			pause = left
+		if ends.Before(due) {
+			due = ends
 		}
-		if sleep(ctx, pause) != nil {
+		var answer *try
+		select {
+		case <-ctx.Done():
+		case <-time.After(time.Until(due)):
+		case answer = <-answers:
+		}
+		switch {
+		case ctx.Err() != nil:
 			return false
-		}
-		asked := time.Now()
-		if !asked.Before(ends) {
+		case !time.Now().Before(ends):
 			return true
-		}
-		within, cancel := context.WithDeadline(ctx, ends)
-		_, err := do[Lease](within, c, request, lease.TTL/renewals/renewalTries)
-		cancel()
-		pause = lease.TTL / renewalTriesMax
-		if err == nil {
-			ends = asked.Add(lease.TTL)
-			pause = untilDue()
-		} else if CodeOf(err) == CodeUnknownLease {
+		case answer == nil:
+			if latest != nil {
+				c.nodes.turnFrom(latest.address)
+			}
+			latest = &try{asked: time.Now(), address: c.nodes.address()}
+			due = latest.asked.Add(lease.TTL / renewalTries)
+			go func(it *try) {
+				_, it.err = once[Lease](ctx, c, request, it.address, lease.TTL)
+				select {
+				case answers <- it:
+				case <-ctx.Done():
+				}
+			}(latest)
+		case answer.err == nil:
+			if end := answer.asked.Add(lease.TTL); end.After(ends) {
+				ends = end
+			}
+			if answer == latest {
+				latest, due, failures = nil, answer.asked.Add(lease.TTL/renewals), 0
+			}
+		case CodeOf(answer.err) == CodeUnknownLease:
 			return true
+		case answer == latest:
+			due, failures = answer.asked, (failures+1)%len(c.nodes.bases)
+			if failures == 0 {
+				due = due.Add(lease.TTL / renewalTriesMax)
+			}
 		}
 	}
 }

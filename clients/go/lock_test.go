@@ -135,3 +135,35 @@ func TestAClientKeepsItsLockIfTheLeaseHasOutlivedTheSilenceOfAllNodes(t *testing
 		t.Fatal(err)
 	}
 }
+
+func TestARenewalCountsAlthoughTheNextOneWasSentBeforeItsAnswer(t *testing.T) {
+	renewals := make(chan chan struct{}, 100)
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPut {
+			answer := make(chan struct{})
+			renewals <- answer
+			select {
+			case <-answer:
+			case <-r.Context().Done():
+			}
+		}
+		fmt.Fprint(w, `{"id":"1","ttl_ms":4000}`)
+	}))
+	defer node.Close()
+	client, _ := New(node.URL)
+	lease, err := client.KeepLease(soon(t), 4*time.Second)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lease.Release(soon(t))
+	// These take longer than the time to live.
+	for slow, count := <-renewals, 0; count < 6; count++ {
+		select {
+		case next := <-renewals:
+			close(slow)
+			slow = next
+		case <-lease.Lost():
+			t.Fatal("the lease is lost")
+		}
+	}
+}

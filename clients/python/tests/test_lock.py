@@ -4,9 +4,11 @@ import os
 import signal
 import subprocess
 import sys
+import threading
 
 import pytest
 from cluster import eventually
+from impostor import Impostor
 
 import dui
 
@@ -86,3 +88,18 @@ def test_a_lock_that_was_lost_while_its_client_was_stopped_is_not_returned(start
         eventually("its lease is over", lambda: client.locks() == [])
         waiter.send_signal(signal.SIGCONT)
         assert waiter.communicate()[0] == "unknown_lease\n"
+
+
+def test_a_renewal_counts_although_the_next_one_was_sent_before_its_answer():
+    answers = [threading.Event()]
+
+    def slowly(method, _):
+        answers[-1].set()
+        if method == "PUT":
+            answers.append(own := threading.Event())
+            own.wait(10)
+        return b'{"id":"1","ttl_ms":4000}'
+
+    with Impostor(body=slowly) as node, dui.Client(node.address) as client, client.keep_lease(4):
+        # These take longer than the time to live, and a lost lease is not renewed.
+        eventually("eight renewals", lambda: len(answers) > 8)

@@ -3,25 +3,26 @@
 //! After a renewal, the lease is valid at least for its time to live. The client measures this time
 //! from the moment when it *sent* the renewal. This gives the earliest time at which the lease can
 //! expire. The client knows that time even if the nodes stop answering.
+//!
+//! A slow renewal stays open beside the next one, because its answer still counts.
 
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
-use tokio::time::sleep;
+use tokio::task::{JoinHandle, JoinSet};
 
 use crate::client::Client;
 use crate::clock;
 use crate::error::Error;
 use crate::lease::Lease;
 use crate::problem::Code;
+use crate::retry::Nodes;
 
 /// The number of renewals per TTL (time to live) of the lease.
-const RENEWALS: u32 = 3;
-/// The number of renewal attempts that fit into one renewal interval. The timeout of one
-/// attempt is the interval divided by this number.
-const TRIES: u32 = 2;
-/// The maximum number of renewal attempts during one time to live. Without this limit, the client
+const RENEWALS: u32 = 4;
+/// If a node is silent for the TTL divided by this, the next node is asked too.
+const TRIES: u32 = 6;
+/// The maximum number of rounds through all nodes during one TTL. Without this limit, the client
 /// would retry in a tight loop if nodes refused renewals immediately.
 const TRIES_MAX: u32 = 20;
 
@@ -126,26 +127,45 @@ async fn keep(
 /// Renews a lease periodically, until a node reports that the lease no longer exists. Returns the
 /// error from that node.
 async fn over(client: &Client, id: &str, ttl: Duration, ends: &watch::Sender<Duration>) -> Error {
+    // A slow answer has used up a part of the interval already.
+    let mut due = *ends.borrow() - ttl + ttl / RENEWALS;
+    let (mut open, mut failures) = (JoinSet::new(), 0);
+    // When and where the latest renewal was sent, unless it has succeeded.
+    let mut latest: Option<(Duration, &str)> = None;
     loop {
-        // A slow answer has used up a part of the interval already.
-        let due = *ends.borrow() - ttl + ttl / RENEWALS;
-        clock::sleep_until(due).await;
-        match renewed(client, id, ttl).await {
-            Ok(end) => ends.send_replace(end),
-            Err(why) => return why,
+        let (asked, renewed) = tokio::select! {
+            biased;
+            Some(Ok(answer)) = open.join_next() => answer,
+            () = clock::sleep_until(due) => {
+                if let Some((_, address)) = latest {
+                    client.nodes.turn_from(address);
+                }
+                let (asked, address) = (clock::now(), client.nodes.current());
+                let (mut node, id) = (client.clone(), id.to_owned());
+                node.nodes = Nodes::one(address).into();
+                open.spawn(async move { (asked, node.renew(&id, ttl).await) });
+                (latest, due) = (Some((asked, address)), asked + ttl / TRIES);
+                continue;
+            }
         };
-    }
-}
-
-/// Renews a lease, and returns the time until which the lease is guaranteed to be valid. Retries
-/// until the renewal succeeds, or until a node reports that the lease no longer exists.
-async fn renewed(client: &Client, id: &str, ttl: Duration) -> Result<Duration, Error> {
-    loop {
-        let asked = clock::now();
-        match client.renew(id, ttl / RENEWALS / TRIES).await {
-            Ok(_) => return Ok(asked + ttl),
-            Err(error) if error.is(Code::UnknownLease) => return Err(error),
-            Err(_) => sleep(ttl / TRIES_MAX).await,
+        let is_latest = latest.is_some_and(|it| it.0 == asked);
+        match renewed {
+            Ok(_) => {
+                ends.send_modify(|end| *end = (asked + ttl).max(*end));
+                if is_latest {
+                    (latest, due, failures) = (None, asked + ttl / RENEWALS, 0);
+                }
+            }
+            Err(error) if error.is(Code::UnknownLease) => return error,
+            Err(_) if is_latest => {
+                failures = (failures + 1) % client.nodes.count();
+                due = if failures == 0 {
+                    asked + ttl / TRIES_MAX
+                } else {
+                    asked
+                };
+            }
+            Err(_) => {}
         }
     }
 }

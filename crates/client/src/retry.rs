@@ -61,6 +61,13 @@ impl Nodes {
         })
     }
 
+    pub(crate) fn one(base: &str) -> Self {
+        Self {
+            bases: vec![base.into()],
+            current: AtomicUsize::new(0),
+        }
+    }
+
     /// Makes the client use the first node.
     pub(crate) fn begin_with_first(&self) {
         self.current.store(0, Ordering::Relaxed);

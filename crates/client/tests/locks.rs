@@ -114,3 +114,35 @@ async fn a_lease_whose_grant_was_slow_is_renewed_before_its_lock_is_returned() {
     let _lock = client.lock("a", &LockOptions::default()).await.unwrap();
     assert!(*is_renewed.borrow());
 }
+
+#[tokio::test]
+async fn a_renewal_counts_although_the_next_one_was_sent_before_its_answer() {
+    const LEASE: &str = r#"{"id":"1","ttl_ms":4000}"#;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let client = Client::new(&listener.local_addr().unwrap().to_string()).unwrap();
+    let next = async || {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        request(&mut stream).await;
+        stream
+    };
+    let node = async {
+        answer(next().await, "200 OK", LEASE).await;
+        let mut slow = next().await;
+        // These take longer than the time to live.
+        for _ in 0..6 {
+            answer(std::mem::replace(&mut slow, next().await), "200 OK", LEASE).await;
+        }
+    };
+    let lost = async {
+        client
+            .keep_lease(Duration::from_secs(4))
+            .await
+            .unwrap()
+            .lost()
+            .await
+    };
+    tokio::select! {
+        () = node => {}
+        () = lost => panic!("the lease is lost"),
+    }
+}

@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import threading
+from collections import deque
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Optional, Union
 
@@ -24,17 +27,17 @@ __all__ = ["Leadership", "Lock", "Observe"]
 ROUND_S = 20.0
 # Wait after an error, before the client asks again.
 PAUSE_S = 0.1
-# The first number says how often a lease is renewed in its time to live. The second one says
-# how many nodes the client can ask without an answer before the next renewal is due. The
-# third one is the maximum number of tries in the time to live, if nodes refuse at once.
-RENEWALS, TRIES, TRIES_MAX = 3, 2, 20
+# Divisors of the time to live: for the interval between renewals, for the silence after which the
+# next node is asked too, and for the pause after all nodes have refused.
+RENEWALS, TRIES, TRIES_MAX = 4, 6, 24
 
 
 class Kept:
     """A lease that is renewed until `end`.
 
     After a renewal, the lease exists at least for its time to live, which begins when the
-    renewal is sent. So the holder knows how long the lease certainly exists.
+    renewal is sent. So the holder knows how long the lease certainly exists. A slow renewal stays
+    open beside the next one, because its answer still counts.
     """
 
     def __init__(self, api: Api, lease: Lease, asked: float) -> None:
@@ -43,6 +46,9 @@ class Kept:
         self._ttl = lease.ttl_ms / 1_000
         self._ends = asked + self._ttl
         self._is_over = False
+        # The nodes at which renewals wait, by the times at which they began.
+        self._open: dict[float, str] = {}
+        self._guard = threading.Lock()
         self._stop = api._http.start(self._keep())
 
     @property
@@ -65,21 +71,40 @@ class Kept:
         return self._ends - self._ttl + self._ttl / RENEWALS - now()
 
     async def _keep(self) -> None:
-        pause = self._until_due()
-        while self.is_certain:
-            await self._api._http.sleep(max(min(pause, self._ends - now()), 0))
-            if not self.is_certain:
-                return
-            asked = now()
-            call = Call("PUT", f"/v1/leases/{escape(self.id)}", self._ttl / RENEWALS / TRIES, True)
-            pause = self._ttl / TRIES_MAX
-            try:
-                await self._api._ask(Lease, call)
-                self._ends = asked + self._ttl
+        http, latest = self._api._http, 0.0
+        cancels: deque[Callable[[], object]] = deque(maxlen=TRIES_MAX)
+        try:
+            while self.is_certain:
+                silent = self._open.get(latest)
+                if self._until_due() <= 0 and (not silent or now() >= latest + self._ttl / TRIES):
+                    if silent:
+                        self._api._exchange.nodes.turn_from(silent)
+                    latest = now()
+                    cancels.append(http.start(self._renew(latest)))
                 pause = self._until_due()
+                await http.sleep(pause if pause > 0 else self._ttl / TRIES_MAX)
+        finally:
+            for cancel in cancels:
+                cancel()
+
+    async def _renew(self, asked: float) -> None:
+        """Asks the next node at once if one refuses."""
+        exchange, call = self._api._exchange, Call("PUT", f"/v1/leases/{escape(self.id)}", self._ttl, True)
+        for _ in range(exchange.nodes.count):
+            address = self._open[asked] = exchange.nodes.current
+            try:
+                await (await exchange._open(call, address)).json(Lease)
+                with self._guard:
+                    self._ends = max(self._ends, asked + self._ttl)
+                return
             except Error as error:
                 if isinstance(error, Problem) and error.code == "unknown_lease":
                     self._is_over = True
+                if self._is_over or now() >= asked + self._ttl / TRIES:
+                    return
+                exchange.nodes.turn_from(address)
+            finally:
+                self._open.pop(asked, None)
 
 
 @dataclass(frozen=True)

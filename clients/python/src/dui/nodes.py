@@ -55,6 +55,11 @@ class Nodes:
         return self._bases[self._current]
 
     @property
+    def count(self) -> int:
+        """The number of nodes."""
+        return len(self._bases)
+
+    @property
     def have_tls(self) -> bool:
         """Whether an address begins with `https://`."""
         return any(base.startswith("https:") for base in self._bases)

@@ -3,7 +3,7 @@
 //! A thousand clients may renew their leases within a second. With one command for each renewal,
 //! each manager's disk would need a thousand syncs in this second.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use dui_kv::LeaseTtl;
@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use crate::service::Error;
 
 /// A command takes no further call when it has this many leases. They need 640 KiB.
-const LEASES_MAX: usize = 65_536;
+pub(super) const LEASES_MAX: usize = 65_536;
 
 /// The time to live of each lease of one call.
 pub(super) type Renewed = Result<Vec<i64>, Error>;
@@ -24,9 +24,8 @@ pub(super) struct Renewals(Mutex<Queue>);
 #[derive(Debug, Default)]
 struct Queue {
     waiting: Batch,
-    /// The leases that are renewed by the last command. The managers may still be writing this
-    /// command.
-    written: Vec<i64>,
+    /// The leases of the commands that the managers may still be writing, the oldest first.
+    written: VecDeque<Vec<i64>>,
     /// Whether a task is writing the renewals.
     is_served: bool,
 }
@@ -62,16 +61,29 @@ impl Renewals {
             })
             .count();
         let batch = Batch(queue.waiting.0.drain(..calls).collect());
-        queue.written = batch.leases();
+        if calls > 0 {
+            queue.written.push_back(batch.leases());
+        }
         queue.is_served = calls > 0;
         queue.is_served.then_some(batch)
+    }
+
+    /// Notes that the command of `batch` is applied, or has failed.
+    pub(super) fn end(&self, batch: &Batch) {
+        let (leases, written) = (batch.leases(), &mut self.lock().written);
+        if let Some(at) = written.iter().position(|it| *it == leases) {
+            written.remove(at);
+        }
     }
 
     /// Returns `leases` without the leases that clients are renewing now.
     pub(super) fn without_renewed(&self, mut leases: Vec<i64>) -> Vec<i64> {
         let queue = self.lock();
         let waiting = queue.waiting.leases();
-        let renewed: BTreeSet<&i64> = waiting.iter().chain(&queue.written).collect();
+        let renewed: BTreeSet<&i64> = waiting
+            .iter()
+            .chain(queue.written.iter().flatten())
+            .collect();
         leases.retain(|lease| !renewed.contains(lease));
         leases
     }

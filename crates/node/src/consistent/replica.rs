@@ -21,7 +21,7 @@ use tokio::task::AbortHandle;
 use super::failure::{Failure, Place};
 use super::policy::{Next, Policy};
 use super::reads::Reads;
-use super::renewals::Renewals;
+use super::renewals::{Batch, Renewals};
 use super::seen::Seen;
 use super::time::AgreedTime;
 use super::tuning::Tuning;
@@ -33,6 +33,9 @@ use crate::service::Error;
 const ROOM_KIB: usize = 16 << 10;
 /// How long the leader collects lease renewals before it writes them in one command.
 const GATHER: Duration = Duration::from_millis(20);
+/// So many such commands can be under way: those of 5 s. A renewal that had to wait for an earlier
+/// one would need one more sync of a slow disk.
+const BATCHES_MAX: usize = 250;
 
 /// The state that this node keeps for the consistent entries.
 #[derive(Debug)]
@@ -46,6 +49,7 @@ pub(crate) struct Replica {
     changes: watch::Sender<()>,
     time: Mutex<AgreedTime>,
     renewals: Renewals,
+    batches: Arc<Semaphore>,
     reads: Reads<Result<Store, Failure>>,
     follower_reads: Reads<Result<Store, Failure>>,
     /// How many reads this node has answered as a follower.
@@ -131,6 +135,7 @@ impl Replica {
             changes: watch::Sender::default(),
             time: Mutex::default(),
             renewals: Renewals::default(),
+            batches: Semaphore::new(BATCHES_MAX).into(),
             reads: Reads::new(),
             follower_reads: Reads::new(),
             followed: AtomicU64::new(0),
@@ -434,23 +439,33 @@ impl Replica {
     async fn renew(self: Arc<Self>) {
         loop {
             tokio::time::sleep(GATHER).await;
+            let place = self.batches.clone().acquire_owned().await;
             let Some(batch) = self.renewals.next() else {
                 return;
             };
-            let renew = Change::KeepAlive(LeaseIds {
-                ids: batch.leases(),
+            let replica = self.clone();
+            tokio::spawn(async move {
+                replica.write_batch(batch).await;
+                drop(place);
             });
-            // Renewals ignore the limit for uncommitted changes. Otherwise, leases could
-            // expire while large changes are being written.
-            let written = match self.led_group() {
-                Ok(group) => self.propose(&group, renew).await,
-                Err(failure) => Err(failure.into()),
-            };
-            batch.answer(written.map(|response| match response.body {
-                Body::Leases(leases) => leases,
-                _ => Vec::new(),
-            }));
         }
+    }
+
+    async fn write_batch(&self, batch: Batch) {
+        let renew = Change::KeepAlive(LeaseIds {
+            ids: batch.leases(),
+        });
+        // Renewals ignore the limit for uncommitted changes. Otherwise, leases could
+        // expire while large changes are being written.
+        let written = match self.led_group() {
+            Ok(group) => self.propose(&group, renew).await,
+            Err(failure) => Err(failure.into()),
+        };
+        self.renewals.end(&batch);
+        batch.answer(written.map(|response| match response.body {
+            Body::Leases(leases) => leases,
+            _ => Vec::new(),
+        }));
     }
 
     /// Returns the Raft group if this manager leads it and can accept requests. Otherwise, returns

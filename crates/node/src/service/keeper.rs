@@ -6,9 +6,10 @@
 use std::time::Duration;
 
 use dui_kv::Change;
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, sleep_until, timeout};
+use tokio::time::{sleep_until, timeout};
 
 use super::access::Service;
 use super::entries::put;
@@ -33,7 +34,7 @@ pub struct Lease {
 }
 
 impl Service {
-    /// Creates a lease as [`Self::grant`] does, and renews it three times in each `ttl`.
+    /// Creates a lease as [`Self::grant`] does, and renews it four times in each `ttl`.
     pub async fn lease(&self, ttl: Duration) -> Result<Lease, Error> {
         // The time of the lease counts from the request, so wait out an election first.
         self.consistent.leader(self.timeout).await?;
@@ -131,29 +132,36 @@ fn safe(ttl: Duration) -> Duration {
     ttl - ttl / 10
 }
 
-/// Renews a lease until it is lost.
+/// Renews a lease until it is lost. A slow renewal stays open beside the next one.
 async fn renew(
     service: Service,
     id: i64,
     ttl: Duration,
-    mut renewed: Duration,
+    granted: Duration,
     safe_until: watch::Sender<Duration>,
 ) {
-    loop {
-        sleep_until(clock::instant_of(Some(renewed + ttl / 3))).await;
-        let sent = clock::mono();
-        if *safe_until.borrow() <= sent {
-            return;
-        }
-        match service.renew(vec![id]).await {
-            Ok(answer) if answer.ttls.iter().any(|ttl| *ttl > 0) => renewed = sent,
-            Ok(_) => return,
-            Err(_) => sleep(RETRY_AFTER).await,
-        }
-        safe_until.send_modify(|until| {
-            if *until > clock::mono() {
-                *until = renewed + safe(ttl);
+    let (service, mut open) = (&service, FuturesUnordered::new());
+    let mut due = granted + ttl / 4;
+    while *safe_until.borrow() > clock::mono() {
+        let (sent, answer) = tokio::select! {
+            Some(answered) = open.next() => answered,
+            () = sleep_until(clock::instant_of(Some(due))) => {
+                let sent = clock::mono();
+                open.push(async move { (sent, service.renew(vec![id]).await) });
+                due = sent + ttl / 4;
+                continue;
             }
-        });
+        };
+        match answer {
+            Ok(answer) if answer.ttls.iter().any(|ttl| *ttl > 0) => {
+                safe_until.send_modify(|until| {
+                    if *until > clock::mono() {
+                        *until = (sent + safe(ttl)).max(*until);
+                    }
+                })
+            }
+            Ok(_) => return,
+            Err(_) => due = due.min(clock::mono() + RETRY_AFTER),
+        }
     }
 }
