@@ -9,8 +9,12 @@
 //! finds the index of an item. Then the list works as a sorted map. The caller can also
 //! count the items in a range without reading them.
 
+mod totals;
+
 use std::slice;
 use std::sync::Arc;
+
+use totals::Totals;
 
 /// The largest number of items in a node. So when the list is modified, at most this many items are
 /// cloned on each level of the tree.
@@ -41,6 +45,7 @@ struct Child<T> {
     /// child's node.
     first: T,
     len: usize,
+    totals: Totals,
     node: Arc<Node<T>>,
 }
 
@@ -186,7 +191,7 @@ impl<T: Clone> Node<T> {
                     child.first = item.clone();
                 }
                 child.len += 1;
-                let right = Child::new(Arc::make_mut(&mut child.node).insert(within, item)?);
+                let right = Child::new(child.node_mut().insert(within, item)?);
                 child.len -= right.len;
                 add(children, at + 1, right).map(Node::Inner)
             }
@@ -202,7 +207,7 @@ impl<T: Clone> Node<T> {
                 if place == 0 {
                     child.first = item.clone();
                 }
-                Arc::make_mut(&mut child.node).replace(place, item)
+                child.node_mut().replace(place, item)
             }
         }
     }
@@ -213,14 +218,13 @@ impl<T: Clone> Node<T> {
             Node::Inner(children) => {
                 let at = child_with(children, &mut place);
                 let child = &mut children[at];
-                let node = Arc::make_mut(&mut child.node);
-                let removed = node.remove(place);
+                let removed = child.node_mut().remove(place);
                 child.len -= 1;
                 if child.len == 0 {
                     children.remove(at);
                 } else {
                     if place == 0 {
-                        child.first = node.first().clone();
+                        child.first = child.node.first().clone();
                     }
                     join(children, at);
                 }
@@ -250,8 +254,14 @@ impl<T: Clone> Child<T> {
         Self {
             first: node.first().clone(),
             len,
+            totals: Totals::default(),
             node: Arc::new(node),
         }
+    }
+
+    fn node_mut(&mut self) -> &mut Node<T> {
+        self.totals = Totals::default();
+        Arc::make_mut(&mut self.node)
     }
 }
 
@@ -319,7 +329,7 @@ fn join<T: Clone>(children: &mut Vec<Child<T>>, at: usize) {
     let left = &mut children[left];
     left.len += right.len;
     let right = Arc::unwrap_or_clone(right.node);
-    match (Arc::make_mut(&mut left.node), right) {
+    match (left.node_mut(), right) {
         (Node::Leaf(items), Node::Leaf(more)) => items.extend(more),
         (Node::Inner(children), Node::Inner(more)) => children.extend(more),
         _ => unreachable!("children of one node are of one height"),

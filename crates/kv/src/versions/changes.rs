@@ -89,17 +89,7 @@ impl Versions {
         if let Keys::One(_) = keys {
             old.start = old.start.max(old.end.saturating_sub(1));
         }
-        if now.len() + old.len() > VISITED_MAX {
-            let latest = self
-                .history
-                .iter_from(self.history.len().saturating_sub(VISITED_MAX));
-            if let Some(last) = latest.filter(|it| keys.contain(it.key())).last() {
-                return last.mod_revision();
-            }
-        }
-        let all = self.current.iter_from(now.start).take(now.len());
-        let all = all.chain(self.older.iter_from(old.start).take(old.len()));
-        all.map(Record::mod_revision).max().unwrap_or(0)
+        (self.current.newest_revision(now)).max(self.older.newest_revision(old))
     }
 
     /// Returns the changes of `keys` from one part of the history. `places` is the index range of
