@@ -15,6 +15,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep_until};
 
 use crate::access::auth::{Failures, Policy, TOKEN_START, Token, Tokens};
+use crate::access::permit::Reviews;
 use crate::access::rates::Rates;
 use crate::access::users::Users;
 use crate::backups::Backups;
@@ -84,6 +85,7 @@ struct Shared {
     failures: Failures,
     trust: Trust,
     users: Users,
+    reviews: Reviews,
     rates: Option<Rates>,
     requests: Requests,
     handled: Handled,
@@ -125,6 +127,7 @@ impl App {
             failures: Failures::default(),
             trust: Trust::default(),
             users: Users::default(),
+            reviews: Reviews::default(),
             rates: settings.requests_per_second.map(Rates::new),
             requests: Requests::default(),
             handled: Handled::default(),
@@ -359,6 +362,10 @@ impl App {
     /// What the managers have said about users.
     pub(crate) fn users(&self) -> &Users {
         &self.0.users
+    }
+
+    pub(crate) fn reviews(&self) -> &Reviews {
+        &self.0.reviews
     }
 
     /// Whether the node has a token file.

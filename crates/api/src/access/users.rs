@@ -60,7 +60,15 @@ impl Users {
         let identity = credential.identity();
         let here = service.clone().acting_for(identity.clone()).rights_here();
         if let Some(Ok(granted)) = here {
-            return Remembered::Current(User { granted, identity }.into());
+            let credential = credential.clone();
+            return Remembered::Current(
+                User {
+                    granted,
+                    identity,
+                    credential,
+                }
+                .into(),
+            );
         }
         let mut all = self.all();
         let Some(verdict) = all.get_mut(credential) else {
@@ -92,7 +100,11 @@ impl Users {
             all.remove(&credential);
         }
         let granted = asked?;
-        let user = Arc::new(User { granted, identity });
+        let user = Arc::new(User {
+            granted,
+            identity,
+            credential: credential.clone(),
+        });
         if all.len() >= IDLE_MAX && !all.contains_key(&credential) {
             all.retain(|_, verdict| verdict.at.elapsed() <= VERDICT_MAX);
         }

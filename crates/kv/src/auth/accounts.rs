@@ -3,7 +3,6 @@
 //! A login token is not stored. It is a keyed hash of the user's name and password hash. So any
 //! voter can check it, a login writes nothing, and a new password ends all older tokens.
 
-use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 use std::sync::{Arc, OnceLock};
 
@@ -13,6 +12,7 @@ use super::change::{AuthChange, Grant, Membership, Permission, PermissionType, R
 use super::error::AuthError;
 use super::key_set::{KeySet, Span};
 use super::rights::{Level, Rights};
+use super::table::Table;
 use crate::keys::Keys;
 
 /// The name of the user that must exist, and of the role that allows everything.
@@ -31,8 +31,10 @@ pub struct Auth {
     is_enabled: bool,
     changes: u64,
     secret: Option<[u8; 32]>,
-    users: BTreeMap<Arc<str>, Arc<Account>>,
-    roles: BTreeMap<Arc<str>, Arc<Role>>,
+    users: Table<Arc<Account>>,
+    roles: Table<Arc<Role>>,
+    /// The users of each role that has some.
+    members: Table<Table<()>>,
     bytes: usize,
 }
 
@@ -143,7 +145,7 @@ impl Auth {
         }
         let keys = |kind: PermissionType| -> KeySet {
             let kinds = [kind.into(), PermissionType::ReadWrite.into()];
-            let roles = roles.iter().filter_map(|name| self.roles.get(&**name));
+            let roles = roles.iter().filter_map(|name| self.roles.get(name));
             let permissions = roles.flat_map(|role| &role.permissions);
             let permissions = permissions.filter(|it| kinds.contains(&it.kind));
             permissions.map(|it| Span::from(it.keys())).collect()
@@ -217,6 +219,18 @@ impl Auth {
         }
     }
 
+    /// Whether the work for a change can grow with the number of users.
+    pub(crate) fn is_sweeping(&self, change: &AuthChange) -> bool {
+        match change {
+            AuthChange::Enable(_) | AuthChange::Secret(_) => true,
+            AuthChange::AddRole(role)
+            | AuthChange::DeleteRole(role)
+            | AuthChange::GrantPermission(Grant { role, .. })
+            | AuthChange::RevokePermission(Grant { role, .. }) => self.members.get(role).is_some(),
+            _ => false,
+        }
+    }
+
     /// Returns whether the change counts in the revision.
     fn change(&mut self, change: &AuthChange) -> Result<bool, AuthError> {
         match change {
@@ -235,8 +249,8 @@ impl Auth {
             }
             AuthChange::DeleteUser(name) => {
                 self.spare_root(name == ROOT)?;
-                self.bytes -= self.user(name)?.encoded_len();
-                self.users.remove(&**name);
+                self.user(name)?;
+                self.remove_user(name);
             }
             AuthChange::SetPassword(new) => {
                 let mut user = self.user(&new.name)?.clone();
@@ -264,7 +278,7 @@ impl Auth {
             AuthChange::DeleteRole(name) => {
                 self.spare_root(name == ROOT)?;
                 self.bytes -= self.role(name)?.encoded_len();
-                self.roles.remove(&**name);
+                self.roles.remove(name);
                 for mut user in self.users_with(name) {
                     user.roles.retain(|own| own != name);
                     self.put_user(user);
@@ -329,26 +343,50 @@ impl Auth {
 
     fn set_secret(&mut self, secret: Option<[u8; 32]>) {
         self.secret = secret;
-        for account in self.users.values_mut() {
-            *account = Account::of(account.user.clone());
+        for user in Vec::from_iter(self.users().cloned()) {
+            self.renew_account(user);
         }
     }
 
     fn users_with(&self, role: &str) -> Vec<User> {
-        let has_it = |user: &&User| user.roles.iter().any(|own| own == role);
-        self.users().filter(has_it).cloned().collect()
+        let names = self.members.get(role).into_iter().flat_map(Table::names);
+        names.filter_map(|it| self.user(it).ok()).cloned().collect()
     }
 
     fn put_user(&mut self, user: User) {
+        self.remove_user(&user.name);
         self.bytes += user.encoded_len();
-        if let Some(old) = self.users.insert((*user.name).into(), Account::of(user)) {
-            self.bytes -= old.user.encoded_len();
+        let name: Arc<str> = (*user.name).into();
+        for role in &user.roles {
+            let mut members = self.members.remove(role).unwrap_or_default();
+            members.insert(name.clone(), ());
+            self.members.insert((**role).into(), members);
         }
+        self.renew_account(user);
+    }
+
+    fn remove_user(&mut self, name: &str) {
+        let Some(old) = self.users.remove(name) else {
+            return;
+        };
+        self.bytes -= old.user.encoded_len();
+        for role in &old.user.roles {
+            let mut members = self.members.remove(role).unwrap_or_default();
+            members.remove(name);
+            if !members.is_empty() {
+                self.members.insert((**role).into(), members);
+            }
+        }
+    }
+
+    /// Forgets the rights and the proof that were worked out for this user.
+    fn renew_account(&mut self, user: User) {
+        self.users.insert((*user.name).into(), Account::of(user));
     }
 
     fn put_role(&mut self, role: Role) {
         for user in self.users_with(&role.name) {
-            self.put_user(user);
+            self.renew_account(user);
         }
         self.bytes += role.encoded_len();
         if let Some(old) = self.roles.insert((*role.name).into(), role.into()) {

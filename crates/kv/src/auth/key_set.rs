@@ -58,11 +58,19 @@ impl From<Keys<'_>> for Span {
 }
 
 /// A set of keys. Clones are cheap. The default is empty.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Eq)]
 pub struct KeySet(
     /// Sorted, and no two touch. `None` stands for all keys.
     Option<Arc<[Span]>>,
 );
+
+/// Each event of a watch compares its client's rights with their clone.
+impl PartialEq for KeySet {
+    fn eq(&self, other: &Self) -> bool {
+        matches!((&self.0, &other.0), (Some(ours), Some(theirs)) if Arc::ptr_eq(ours, theirs))
+            || self.0 == other.0
+    }
+}
 
 impl Default for KeySet {
     fn default() -> Self {
@@ -127,7 +135,7 @@ impl KeySet {
     #[must_use]
     pub fn within(&self, other: &Self) -> Self {
         let (ours, theirs) = match (&self.0, &other.0) {
-            (Some(ours), Some(theirs)) if ours != theirs => (ours, theirs),
+            (Some(ours), Some(theirs)) if self != other => (ours, theirs),
             (None, _) => return other.clone(),
             _ => return self.clone(),
         };

@@ -8,6 +8,7 @@ mod change;
 mod error;
 mod key_set;
 mod rights;
+mod table;
 
 pub(crate) use accounts::Stored;
 pub use accounts::{AUTH_BYTES_MAX, Auth, ROLES_PER_USER_MAX, ROOT};

@@ -1,6 +1,7 @@
 //! Cost: estimates the work of a command before it is applied.
 
 use super::Store;
+use crate::auth::AuthChange;
 use crate::consul::Request;
 use crate::keys::Keys;
 use crate::request::{Change, Command, DeleteRangeRequest, LeaseIds, Operation, PutRequest};
@@ -30,7 +31,9 @@ impl Store {
             }
             Change::Put(put) => self.cost_of_put(put),
             Change::Delete(_) if change.is_roster() => self.roster.rows(),
-            Change::Delete(_) if change.is_auth() => self.auth.bytes() / ADOPTED_BYTES,
+            Change::Delete(it) if change.is_auth() => AuthChange::from_bytes(&it.range_end)
+                .filter(|it| self.auth.is_sweeping(it))
+                .map_or(0, |_| self.auth.bytes() / ADOPTED_BYTES),
             Change::Delete(delete) => self.cost_of_delete(delete),
             Change::Txn(request) => {
                 let writes = txn::largest_sum(request, &|_| 0, &|operation| match operation {

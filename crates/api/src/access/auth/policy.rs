@@ -9,6 +9,7 @@ use dui_trust::join_token::TOKEN_START;
 
 use super::role::Role;
 use super::tokens::{Token, Tokens};
+use crate::access::users::Credential;
 use crate::exchange::refusal::Refusal;
 
 /// The clients that the client port serves.
@@ -43,6 +44,7 @@ pub(crate) struct User {
     pub(crate) granted: Granted,
     /// The credential by which they know it.
     pub(crate) identity: Arc<Identity>,
+    pub(crate) credential: Credential,
 }
 
 impl PartialEq for User {
