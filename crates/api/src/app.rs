@@ -72,6 +72,8 @@ pub struct App(
     Arc<Shared>,
     /// The client, in the clone that a handler gets.
     Option<Arc<Identity>>,
+    /// Whose limits apply to it.
+    Option<Consumer>,
 );
 
 /// The data that all clones of an [`App`] share. Each request clones the `App`.
@@ -155,12 +157,20 @@ impl App {
     }
 
     fn of(shared: Arc<Shared>) -> Self {
-        Self(shared, None)
+        Self(shared, None, None)
     }
 
     /// The same app for the handler of this client's request.
-    pub(crate) fn acting_for(self, client: Arc<Identity>) -> Self {
-        Self(self.0, Some(client))
+    pub(crate) fn acting_for(self, client: Arc<Identity>, limits: Option<Consumer>) -> Self {
+        Self(self.0, Some(client), limits)
+    }
+
+    /// Runs long work on another thread, when it is this client's turn.
+    pub(crate) async fn pass<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        self.handle().budget().pass_for(self.2.as_ref(), work).await
     }
 
     /// The client of the request. Outside of a handler there is none, and it has no rights.
@@ -231,7 +241,8 @@ impl App {
     /// The service for consistent entries, with the rights of the request's client. Through `Etcd`,
     /// it also reaches older leaders.
     pub(crate) fn service(&self) -> Service {
-        self.etcd().service().clone().acting_for(self.client())
+        let service = self.etcd().service().clone().for_client(self.2.clone());
+        service.acting_for(self.client())
     }
 
     /// The API of etcd on this node.

@@ -3,7 +3,7 @@
 //! The codes and messages are exactly the same as in etcd, because clients compare them.
 //! [`dui_kv::Error`] has the errors that come from the store.
 
-use dui_node::service::Error;
+use dui_node::service::{Error, Limit};
 use tonic::{Code, Status};
 
 /// The error for the leader of an election without candidates.
@@ -105,6 +105,12 @@ pub fn status(error: impl Into<Error>) -> Status {
         Error::LeaderLost => Problem::LeaderLost.status(),
         Error::ConnectionLost => Problem::ConnectionLost.status(),
         Error::Overloaded => Problem::TooManyRequests.status(),
+        // Programs compare these two texts, and wait or make room.
+        Error::Limited(Limit::Turn | Limit::Sessions, _) => Problem::TooManyRequests.status(),
+        Error::Limited(Limit::Store, _) => refused(dui_kv::Error::NoSpace),
+        Error::Limited(Limit::Quota, why) => {
+            Status::resource_exhausted(format!("{}: {why}", dui_kv::Error::NoSpace))
+        }
         Error::Stopped => Problem::Stopped.status(),
         Error::BadSuccessor => Problem::BadTransferee.status(),
         Error::Unsupported(why) => Status::failed_precondition(why),

@@ -129,7 +129,9 @@ impl Reply {
                 let records = answer.records() * size_of::<Record>();
                 let pieces = match answer.records() <= RECORDS_HERE_MAX {
                     true => answer.pieces(&header),
-                    false => Box::pin(budget.pass(move || answer.pieces(&header))).await,
+                    false => {
+                        Box::pin(budget.pass_for(client, move || answer.pieces(&header))).await
+                    }
                 };
                 let length = pieces.left();
                 let memory = length.min(PIECES_BYTES) + pieces.memory() + records;
@@ -161,7 +163,7 @@ impl Reply {
             }
             source => {
                 let (sender, mut receiver) = mpsc::channel(1);
-                tokio::spawn(feed(source, sender, budget.clone()));
+                tokio::spawn(feed(source, sender, budget.clone(), client.cloned()));
                 let pieces = stream::poll_fn(move |context| receiver.poll_recv(context));
                 rest = Some(exactly(length, Box::pin(pieces)));
             }
@@ -183,7 +185,11 @@ enum Source {
 }
 
 impl Source {
-    async fn next(&mut self, budget: &Budget) -> Option<Result<Bytes, Status>> {
+    async fn next(
+        &mut self,
+        budget: &Budget,
+        client: Option<&Consumer>,
+    ) -> Option<Result<Bytes, Status>> {
         match self {
             Self::Remote(pieces) => pieces.next().await,
             Self::Whole(rest) => {
@@ -193,7 +199,7 @@ impl Source {
             Self::Store(pieces) if pieces.left() == 0 => None,
             Self::Store(pieces) if pieces.must_search() => {
                 let mut taken = std::mem::take(pieces);
-                let (piece, rest) = budget.pass(move || (taken.next(), taken)).await;
+                let (piece, rest) = budget.pass_for(client, move || (taken.next(), taken)).await;
                 *pieces = rest;
                 Some(Ok(piece?.into()))
             }
@@ -204,18 +210,25 @@ impl Source {
 
 /// Produces pieces while the client takes them. This is a task of its own, because hyper does not
 /// poll the body of a stalled client, so the body could not release the pinned state.
-async fn feed(mut source: Source, sender: mpsc::Sender<Result<Bytes, Status>>, budget: Budget) {
+async fn feed(
+    mut source: Source,
+    sender: mpsc::Sender<Result<Bytes, Status>>,
+    budget: Budget,
+    client: Option<Consumer>,
+) {
     let mut pace = Pace::new(INTERVAL);
     while let Ok(Ok(place)) = timeout_at(pace.deadline(), sender.reserve()).await {
         let began = Instant::now();
         let next = tokio::select! {
             biased;
-            next = source.next(&budget) => next,
+            next = source.next(&budget, client.as_ref()) => next,
             () = sender.closed() => None,
         };
         let Some(piece) = next else { break };
         pace.excuse(began.elapsed());
-        pace.pass(piece.as_ref().map_or(0, Bytes::len));
+        let bytes = piece.as_ref().map_or(0, Bytes::len);
+        pace.pass(bytes);
+        budget.note_bytes(client.as_ref(), bytes);
         place.send(piece);
         // Let the thread poll its sockets. With a fast reader, it would never run out of tasks.
         yield_now().await;

@@ -77,6 +77,8 @@ pub use limits::descriptors::{Descriptors, raise_file_limit};
 pub use limits::lane::Claim;
 pub use limits::pace::Pace;
 pub use limits::shares::{Consumer, Full, Shares};
+#[doc(hidden)]
+pub use limits::turns::{Turn, Turns};
 pub use location::Location;
 pub use managers::{GroupInfo, LeaderState, LeaderStatus, NotDone, Recovered, Views};
 #[doc(hidden)]

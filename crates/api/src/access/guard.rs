@@ -265,21 +265,31 @@ fn admit(
             // The rate limit also applies to refused requests from other hosts. Such requests
             // are counted by IP address.
             let stranger = peer(request).filter(|ip| !ip.is_loopback());
-            check_limits(app, stranger.map(Consumer::at).as_ref(), request)?;
+            let stranger = stranger.map(Consumer::at);
+            app.handle()
+                .budget()
+                .note_request(stranger.as_ref(), 0, true);
+            check_limits(app, stranger.as_ref(), request)?;
             return Err(refusal);
         }
     };
     let consumer = consumer(client.as_ref(), request);
-    check_limits(app, consumer.as_ref(), request)?;
+    let count = |_: &Refusal| {
+        app.handle()
+            .budget()
+            .note_request(consumer.as_ref(), 0, true)
+    };
+    check_limits(app, consumer.as_ref(), request).inspect_err(count)?;
     let connection = request.extensions().get::<Connection>();
     let has_principal = client.is_some();
     let in_flight = match has_principal {
         true => InFlight::new(
             app.handle().budget(),
-            consumer,
+            consumer.clone(),
             connection,
             reads(call, request),
-        )?,
+        )
+        .inspect_err(count)?,
         // Unauthenticated requests have a separate memory budget. Pass `None` for `connection`,
         // because the HTTP/2 code already limits how many of these requests are open on a
         // connection.

@@ -4,7 +4,7 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use dui_client::Code;
 use dui_kv::{Change, Error, RequestId, Response, TxnRequest};
-use dui_node::service::{self, Service, TxnOutcome};
+use dui_node::service::{self, Limit, Service, TxnOutcome};
 use utoipa::IntoParams;
 
 use crate::app::App;
@@ -148,6 +148,17 @@ fn refusal(error: service::Error, unanswered: Code) -> Refusal {
         return Refusal::new(*code, *detail);
     }
     let (code, remedy) = match error {
+        service::Error::Limited(limit, why) => {
+            let is_space = matches!(limit, Limit::Store | Limit::Quota);
+            return Refusal::new(
+                if is_space {
+                    Code::EntriesFull
+                } else {
+                    Code::Overloaded
+                },
+                why,
+            );
+        }
         NoLeader(_) => (
             Code::NoLeader,
             ": GET /v1/leader says why; reads with stale=true need no leader",

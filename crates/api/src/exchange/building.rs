@@ -12,31 +12,31 @@ use axum::body::{Body, HttpBody};
 use axum::extract::{FromRequestParts, Request};
 use axum::http::request::Parts;
 use axum::response::Response;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use dui_node::{Turn, Turns};
 use tokio::time::timeout;
 
 use crate::exchange::in_flight::{ANSWER_TURN_MAX, InFlight, overloaded};
 use crate::exchange::refusal::Refusal;
 
 /// How many requests of one route may build an answer that the budget does not count yet.
-const BUILDERS_MAX: usize = 2;
+const BUILDERS_MAX: u64 = 2;
 /// A handler that takes longer waits for another node, and must not hold up the next request.
 const TURN_MAX: Duration = Duration::from_millis(500);
 
 /// The turns of one route. Clones share them.
 #[derive(Clone, Debug)]
-pub(crate) struct Builders(Arc<Semaphore>);
+pub(crate) struct Builders(Turns);
 
 /// One run of a handler. The default is that of a route without [`Builders`].
 #[derive(Clone, Default)]
 pub(crate) struct Attempt {
-    turn: Arc<Mutex<Option<OwnedSemaphorePermit>>>,
+    turn: Arc<Mutex<Option<Turn>>>,
     is_second: bool,
 }
 
 impl Builders {
     pub(crate) fn new() -> Self {
-        Self(Semaphore::new(BUILDERS_MAX).into())
+        Self(Turns::new(BUILDERS_MAX))
     }
 
     /// Runs `handler` once or twice. It must change nothing, and gets no body.
@@ -51,10 +51,10 @@ impl Builders {
             request.extensions_mut().insert(attempt);
             handler(request)
         };
-        let turn = timeout(ANSWER_TURN_MAX, self.0.acquire_owned()).await;
+        let turn = timeout(ANSWER_TURN_MAX, self.0.take(in_flight.client(), 1)).await;
         let turn = turn.map_err(|_| overloaded("too many requests wait for this route"))?;
         let first = Attempt {
-            turn: Mutex::new(turn.ok()).into(),
+            turn: Mutex::new(Some(turn)).into(),
             is_second: false,
         };
         let mut running = pin!(run(first.clone()));

@@ -72,7 +72,7 @@ struct Share {
     account: Account,
     large_body: OnceLock<Claim>,
     large_answer: OnceLock<Arc<Claim>>,
-    /// How much of the body is counted or free, in bytes.
+    /// The size of the body so far, in bytes.
     body: AtomicUsize,
     /// How many bytes are not charged to the memory budget. The request body and the response each
     /// have this allowance.
@@ -105,7 +105,7 @@ impl InFlight {
             },
             large_body: OnceLock::new(),
             large_answer: OnceLock::new(),
-            body: AtomicUsize::new(free),
+            body: AtomicUsize::new(0),
             free,
             answer: AtomicUsize::new(0),
             body_max: AtomicUsize::new(BODY_BYTES_MAX),
@@ -127,7 +127,7 @@ impl InFlight {
         self.client()
     }
 
-    fn client(&self) -> Option<Consumer> {
+    pub(crate) fn client(&self) -> Option<Consumer> {
         self.0.account.consumer().cloned()
     }
 
@@ -181,7 +181,8 @@ impl InFlight {
     }
 
     fn body_growth(&self, length: usize) -> usize {
-        length.saturating_sub(self.0.body.fetch_max(length, Ordering::Relaxed))
+        let before = self.0.body.fetch_max(length, Ordering::Relaxed);
+        length.saturating_sub(before.max(self.0.free))
     }
 
     /// Reserves memory for the next message of a stream. The reservation ends when the client has
@@ -189,6 +190,7 @@ impl InFlight {
     ///
     /// Small messages need no reservation. So a watch stays open even if the budget is used up.
     pub(crate) fn message(&self, bytes: Bytes) -> Result<Bytes, BudgetFull> {
+        self.note_sent(bytes.len());
         if bytes.len() <= FREE_BYTES {
             return Ok(bytes);
         }
@@ -201,6 +203,11 @@ impl InFlight {
         let account = self.0.account.another();
         account.take(bytes.len())?;
         Ok(held(bytes, account))
+    }
+
+    /// Counts a part of a stream for `dui top`.
+    pub(crate) fn note_sent(&self, bytes: usize) {
+        self.0.budget.note_bytes(self.0.account.consumer(), bytes);
     }
 
     /// Waits until there is memory for `bytes` additional bytes of the response.
@@ -257,6 +264,10 @@ impl InFlight {
     /// Counts the size of the response against the memory budget. If the budget is full and the
     /// request is read-only (`reads`), returns a refusal instead of the response.
     pub(crate) fn answered(self, response: Response, reads: bool) -> Response {
+        let answer = (response.body().size_hint().lower() as usize)
+            .max(self.0.answer.load(Ordering::Relaxed));
+        let bytes = self.0.body.load(Ordering::Relaxed) + answer;
+        (self.0.budget).note_request(self.0.account.consumer(), bytes, is_refusal(&response));
         // A stream has the size 0 here. Its messages are charged one by one.
         if response.extensions().get::<Claimed>().is_none() {
             let bytes = response.body().size_hint().lower();
@@ -274,6 +285,18 @@ impl InFlight {
         let memory = (self.0.account.clone(), claim);
         response.map(|body| Body::new(Counted { body, memory }))
     }
+}
+
+/// Whether a client lacks a right, has reached a limit, or is not served.
+fn is_refusal(response: &Response) -> bool {
+    use tonic::Code::{PermissionDenied, ResourceExhausted, Unauthenticated, Unavailable};
+    let code = response.headers().get("grpc-status");
+    let code = code.map(|it| tonic::Code::from_bytes(it.as_bytes()));
+    matches!(response.status().as_u16(), 401 | 403 | 413 | 429 | 500..)
+        || matches!(
+            code,
+            Some(PermissionDenied | ResourceExhausted | Unauthenticated | Unavailable)
+        )
 }
 
 pub(crate) fn overloaded(full: impl Display) -> Refusal {

@@ -116,7 +116,7 @@ impl Reader {
             let rendered = move || render(&items);
             let (text, index) = match is_short {
                 true => rendered(),
-                false => self.app.handle().budget().pass(rendered).await,
+                false => self.app.pass(rendered).await,
             };
             let unchanged = after.filter(|(known, _)| (known ^ index) & known_bits == 0);
             let Some((_, end)) = unchanged.filter(|_| self.attempt.may_wait()) else {

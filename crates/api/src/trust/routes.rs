@@ -325,7 +325,7 @@ impl App {
     /// Makes an invitation for the program that runs the node.
     #[doc(hidden)]
     pub async fn invite(&self, new: NewInvitation) -> Result<Invitation, String> {
-        let app = self.clone().acting_for(Default::default());
+        let app = self.clone().acting_for(Default::default(), None);
         invitation(&app, new)
             .await
             .map_err(|it| it.into_problem().detail)

@@ -20,6 +20,12 @@ impl Store {
         change.map_or(1, |change| self.cost_at(change, command.now_ms))
     }
 
+    /// The same for a change that has no time yet.
+    #[doc(hidden)]
+    pub fn cost_of(&self, change: &Change) -> usize {
+        self.cost_at(change, 0)
+    }
+
     fn cost_at(&self, change: &Change, now_ms: u64) -> usize {
         let of_lease = |id: &i64| 1 + self.versions.count_leased(*id) + self.cost_of_session(*id);
         1 + match change {

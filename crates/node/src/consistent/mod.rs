@@ -10,9 +10,11 @@ mod policy;
 mod reads;
 mod renewals;
 mod replica;
+mod room;
 mod seen;
 mod time;
 mod tuning;
+mod writes;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -36,7 +38,9 @@ pub(crate) use news::follow_news;
 pub(crate) use policy::Policy;
 pub(crate) use replica::Replica;
 pub use replica::member_id;
+pub(crate) use room::REQUEST_COST;
 pub(crate) use seen::Seen;
+pub(crate) use writes::Writer;
 
 /// After a leadership transfer, the longest time to wait for the new leader to be ready.
 const HAND_OVER_MAX: Duration = Duration::from_secs(5);

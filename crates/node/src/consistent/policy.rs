@@ -25,7 +25,7 @@ pub(crate) struct Policy {
     /// Decides about the quota, and about the space for each write.
     pub(super) admission: Admission,
     /// How much history to keep. If this is `None`, all history is kept until a client compacts it.
-    keep: Option<Keep>,
+    pub(super) keep: Option<Keep>,
 }
 
 /// The leader's next maintenance action on the consistent entries.

@@ -21,16 +21,16 @@ use tokio::task::AbortHandle;
 use super::failure::{Failure, Place};
 use super::policy::{Next, Policy};
 use super::reads::Reads;
-use super::renewals::{Batch, Renewals};
+use super::renewals::{Batch, LEASES_MAX, Renewals};
 use super::seen::Seen;
 use super::time::AgreedTime;
 use super::tuning::Tuning;
+use super::writes::Writes;
 use crate::clock;
+use crate::limits::shares::Consumer;
+use crate::limits::turns::Turns;
 use crate::service::Error;
 
-/// The limit for the total size of uncommitted changes, in KiB. Each change counts as at
-/// least 1 KiB, so this also limits their number. Further changes wait.
-const ROOM_KIB: usize = 16 << 10;
 /// How long the leader collects lease renewals before it writes them in one command.
 const GATHER: Duration = Duration::from_millis(20);
 /// So many such commands can be under way: those of 5 s. A renewal that had to wait for an earlier
@@ -40,15 +40,17 @@ const BATCHES_MAX: usize = 250;
 /// The state that this node keeps for the consistent entries.
 #[derive(Debug)]
 pub(crate) struct Replica {
-    me: NodeId,
+    pub(crate) me: NodeId,
     policy: Policy,
     /// The runtime of the node. Background tasks are spawned here, because the runtime of a caller
     /// may shut down before the node stops.
-    runtime: Handle,
+    pub(super) runtime: Handle,
     known: watch::Sender<Known>,
     changes: watch::Sender<()>,
     time: Mutex<AgreedTime>,
     renewals: Renewals,
+    /// Keeps a flood of renewals from delaying those of other clients.
+    renewers: Turns,
     batches: Arc<Semaphore>,
     reads: Reads<Result<Store, Failure>>,
     follower_reads: Reads<Result<Store, Failure>>,
@@ -56,7 +58,7 @@ pub(crate) struct Replica {
     pub(super) followed: AtomicU64,
     pub(super) leader_changes: AtomicU64,
     pub(crate) failed_writes: AtomicU64,
-    pub(super) room: Semaphore,
+    pub(crate) writes: Writes,
     pub(crate) tuning: Tuning,
 }
 
@@ -135,13 +137,14 @@ impl Replica {
             changes: watch::Sender::default(),
             time: Mutex::default(),
             renewals: Renewals::default(),
+            renewers: Turns::new(LEASES_MAX as u64),
             batches: Semaphore::new(BATCHES_MAX).into(),
             reads: Reads::new(),
             follower_reads: Reads::new(),
             followed: AtomicU64::new(0),
             leader_changes: AtomicU64::new(0),
             failed_writes: AtomicU64::new(0),
-            room: Semaphore::new(ROOM_KIB),
+            writes: Writes::new(),
             tuning: Tuning::default(),
         }
     }
@@ -225,6 +228,11 @@ impl Replica {
     /// Returns the leader's next maintenance action on the entries, such as expiring leases.
     pub(super) fn next(&self, entries: &Store, now_ms: u64) -> Next {
         self.policy.next(entries, now_ms, &self.renewals)
+    }
+
+    /// Whether this manager removes old history when it leads.
+    pub(crate) fn compacts(&self) -> bool {
+        self.policy.keep.is_some()
     }
 
     pub(super) fn admission(&self) -> &Admission {
@@ -348,42 +356,6 @@ impl Replica {
 
     // --- commands that only a leader carries out ---
 
-    /// Writes a change, and waits until this manager has applied it.
-    pub(crate) async fn write(&self, change: Change) -> Result<Response, Error> {
-        self.write_if(change, |_, _| Ok(())).await
-    }
-
-    /// Like [`Self::write`], if `permit` agrees. It sees the users as they are at the change's place
-    /// in the log: a change of users takes all the room, so no other change is in progress with it.
-    pub(crate) async fn write_if(
-        &self,
-        mut change: Change,
-        permit: impl FnOnce(&Store, &mut Change) -> Result<(), Error>,
-    ) -> Result<Response, Error> {
-        // A client cannot make these by itself: the service refuses each write without a key.
-        if !change.is_adoption() && !change.is_auth() && !change.is_consul() {
-            change.check_within(self.tuning.limits())?;
-        }
-        let group = self.led_group()?;
-        let kib = match change.is_auth() {
-            true => ROOM_KIB,
-            false => change.encoded_len() / 1_024 + 1,
-        };
-        // The semaphore is never closed, so `acquire_many` cannot fail.
-        let is_alone = self.room.available_permits() == ROOM_KIB;
-        let _room = self.room.acquire_many(kib.min(ROOM_KIB) as u32).await;
-        if !is_alone {
-            // Other changes are in progress. Yield, so that this thread first reads all requests
-            // that have arrived. The changes of these requests are then written together. They need
-            // only one disk sync, and one request to each follower.
-            tokio::task::yield_now().await;
-        }
-        permit(&entries_of(&group), &mut change)?;
-        let admitting = self.admission().admit(&group, &change, || self.now_ms());
-        let _space = admitting.await?.ok_or(dui_kv::Error::NoSpace)?;
-        self.propose(&group, change).await
-    }
-
     /// The same as [`Self::write`], but ignores the limit for uncommitted changes. The
     /// leader uses this for its own changes.
     pub(super) async fn propose(&self, group: &Group, change: Change) -> Result<Response, Error> {
@@ -413,19 +385,25 @@ impl Replica {
 
     /// Renews a lease.
     pub(super) async fn keep_alive(self: &Arc<Self>, id: i64) -> Result<LeaseTtl, Error> {
-        let ttl = self.keep_all_alive(vec![id]).await?.pop().unwrap_or(0);
+        let ttl = self
+            .keep_all_alive(None, vec![id])
+            .await?
+            .pop()
+            .unwrap_or(0);
         Ok(LeaseTtl { id, ttl })
     }
 
     /// Renews leases, and returns the time to live of each.
     pub(crate) async fn keep_all_alive(
         self: &Arc<Self>,
+        client: Option<Consumer>,
         leases: Vec<i64>,
     ) -> Result<Vec<i64>, Error> {
         if leases.is_empty() {
             return Ok(leases);
         }
         self.led_group()?;
+        let _turn = self.renewers.take(client, leases.len() as u64).await;
         let (renewed, is_first) = self.renewals.add(leases);
         if is_first {
             self.runtime.spawn(self.clone().renew());
@@ -470,7 +448,7 @@ impl Replica {
 
     /// Returns the Raft group if this manager leads it and can accept requests. Otherwise, returns
     /// an error.
-    fn led_group(&self) -> Result<Arc<Group>, Failure> {
+    pub(super) fn led_group(&self) -> Result<Arc<Group>, Failure> {
         let known = self.known.borrow();
         let lead = known.lead.as_ref().filter(|lead| lead.is_ready);
         let lead = lead.ok_or(Failure::NotLeader)?;

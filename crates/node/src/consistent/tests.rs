@@ -183,8 +183,7 @@ async fn calls_that_keep_leases_alive_at_the_same_time_share_a_record() {
 async fn a_renewal_does_not_wait_behind_large_changes() {
     let (replica, group) = leader().await;
     grant(&replica, 7).await;
-    let all = replica.room.available_permits() as u32;
-    let _room = replica.room.acquire_many(all).await.unwrap();
+    let _room = replica.writes.turns.take((None, false), 1 << 30).await;
     let renewed = timeout(PATIENCE, replica.keep_alive(7)).await;
     assert_eq!(renewed.unwrap(), Ok(LeaseTtl { id: 7, ttl: 2 }));
     replica.stop();

@@ -19,17 +19,19 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use crate::limits::lane::{Claim, Lane};
+use crate::limits::ledger::Ledger;
 use crate::limits::shares::{Consumer, Full, Shares};
+use crate::limits::turns::Turns;
 
 /// The longest wait for a turn, for clients without a deadline of their own. A stalled transfer is
 /// ended sooner, so those who wait behind it are served.
 const TURN_MAX: Duration = Duration::from_secs(45);
 /// How many long passes over the consistent entries run at a time.
-const PASSES_MAX: usize = 4;
+const PASSES_MAX: u64 = 4;
 
 /// The budget of a node. Clones share the same budget.
 #[derive(Clone, Debug)]
@@ -42,7 +44,8 @@ struct Shared {
     freed: Notify,
     reads: Arc<Lane>,
     writes: Arc<Lane>,
-    passes: Arc<Semaphore>,
+    passes: Turns,
+    ledger: Ledger,
 }
 
 /// Counts the bytes of one request, call or message. The bytes return to the budget when the last
@@ -104,7 +107,8 @@ impl Budget {
             freed: Notify::new(),
             reads: Lane::new(bytes_max / 2),
             writes: Lane::new(bytes_max / 4),
-            passes: Arc::new(Semaphore::new(PASSES_MAX)),
+            passes: Turns::new(PASSES_MAX),
+            ledger: Ledger::default(),
         }))
     }
 
@@ -162,8 +166,12 @@ impl Budget {
         self.0.writes.claim(consumer)
     }
 
-    pub(super) fn passes(&self) -> &Arc<Semaphore> {
+    pub(super) fn passes(&self) -> &Turns {
         &self.0.passes
+    }
+
+    pub(crate) fn ledger(&self) -> &Ledger {
+        &self.0.ledger
     }
 
     /// The bytes of all accounts and claims together.

@@ -6,6 +6,8 @@ use dui_kv::{Answer, Error, Query, Store};
 use tokio::task::spawn_blocking;
 
 use super::budget::Budget;
+use super::shares::Consumer;
+use crate::clock;
 
 /// A query that visits at most this many versions runs on the caller's thread.
 const VISITS_HERE_MAX: usize = 1_000;
@@ -16,20 +18,43 @@ impl Budget {
     /// # Errors
     /// The store's reason to refuse the query.
     pub async fn read(&self, store: Store, query: Query) -> Result<Answer, Error> {
+        self.read_for(None, store, query).await
+    }
+
+    pub(crate) async fn read_for(
+        &self,
+        client: Option<&Consumer>,
+        store: Store,
+        query: Query,
+    ) -> Result<Answer, Error> {
         match store.query_visits(&query)? <= VISITS_HERE_MAX {
             true => store.answer(&query),
-            false => Box::pin(self.pass(move || store.answer(&query))).await,
+            false => Box::pin(self.pass_for(client, move || store.answer(&query))).await,
         }
     }
 
-    /// Runs long work on a thread that may block. Only a few passes run at a time, in the order of
-    /// their arrival. This bounds their memory, and leaves CPU time for writes and heartbeats.
+    /// Runs long work on a thread that may block. Only a few passes run at a time.
+    /// This bounds their memory, and leaves CPU time for writes and heartbeats.
     pub async fn pass<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
-        let permit = self.passes().clone().acquire_owned().await;
-        // The work goes on if the caller is cancelled, so the work holds the permit.
+        self.pass_for(None, work).await
+    }
+
+    /// The same on behalf of `client`. Clients take turns.
+    #[doc(hidden)]
+    pub async fn pass_for<T: Send + 'static>(
+        &self,
+        client: Option<&Consumer>,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        let turn = self.passes().take(client.cloned(), 1).await;
+        let (budget, client) = (self.clone(), client.cloned());
+        // The work goes on if the caller is cancelled, so the work holds the turn.
         let done = spawn_blocking(move || {
-            let _permit = permit;
-            work()
+            let (_turn, began) = (turn, clock::mono());
+            let done = work();
+            let took = clock::mono().saturating_sub(began).as_micros() as u64;
+            budget.ledger().note(client.as_ref(), |it| it.cost += took);
+            done
         });
         match done.await.map_err(|error| error.try_into_panic()) {
             Ok(done) => done,

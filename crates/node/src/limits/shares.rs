@@ -12,6 +12,8 @@ use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 
+use dui_core::NodeId;
+
 /// Limits how much of a resource one client can use: at most `SHARE` times the amount that remains
 /// free.
 const SHARE: usize = 15;
@@ -42,6 +44,11 @@ impl Consumer {
             ("host", host) => host.parse().ok().map(Self::Host),
             _ => None,
         }
+    }
+
+    /// The clients on the host of a node that need no token there. No token has a colon.
+    pub(crate) fn on(node: NodeId) -> Self {
+        Self::Named(format!("node:{node}").into())
     }
 
     /// The host with this address.

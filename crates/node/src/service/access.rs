@@ -12,7 +12,7 @@ use super::error::Error;
 use super::forward::older::OlderLeader;
 use super::rights::identity::Identity;
 use super::state::State;
-use crate::consistent::{Consistent, Replica};
+use crate::consistent::{Consistent, Replica, Writer};
 use crate::handle::Handle;
 use crate::limits::lane::Claim;
 use crate::limits::shares::Consumer;
@@ -37,6 +37,8 @@ pub struct Service {
     pub(super) identity: Option<Arc<Identity>>,
     pub(super) timeout: Duration,
     pub(super) is_forwarded: bool,
+    /// The timeout at the node that has forwarded the request. An older release does not send it.
+    pub(super) senders_timeout: Option<Duration>,
     pub(super) answers: Option<(Arc<Claim>, Duration)>,
 }
 
@@ -61,6 +63,7 @@ impl Handle {
             identity: None,
             timeout: TIME_MAX,
             answers: None,
+            senders_timeout: None,
             is_forwarded: false,
         }
     }
@@ -178,6 +181,37 @@ impl Service {
         Self {
             identity: None,
             ..self.own()
+        }
+    }
+
+    /// Who takes turns. The clients without limits of their own count as one for each node.
+    pub(super) fn caller(&self) -> Consumer {
+        let node = || self.identity().forwarder().unwrap_or(self.replica().me);
+        self.client.clone().unwrap_or_else(|| Consumer::on(node()))
+    }
+
+    /// Runs long work on another thread, when it is this caller's turn.
+    pub(super) async fn pass<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        self.node()
+            .budget
+            .pass_for(Some(&self.caller()), work)
+            .await
+    }
+
+    /// A write is refused a little before its timeout, so its caller knows that it is not applied.
+    pub(super) fn writer(&self) -> Writer<'_> {
+        let timeout = if self.is_forwarded {
+            self.senders_timeout
+        } else {
+            Some(self.timeout)
+        };
+        Writer {
+            client: Some(self.caller()),
+            patience: timeout.map(|it| it - (it / 5).min(Duration::from_secs(1))),
+            ledger: Some(self.node().budget.ledger()),
         }
     }
 

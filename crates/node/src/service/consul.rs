@@ -96,7 +96,7 @@ impl Service {
         read: impl FnOnce() -> T + Send + 'static,
     ) -> T {
         if visits > VISITS_HERE_MAX {
-            self.node().budget.pass(read).await
+            self.pass(read).await
         } else {
             read()
         }
@@ -159,7 +159,13 @@ impl Call for Txn {
             }
             Ok(())
         };
-        Outcome::of(service.replica().write_if(change, permit).await?).ok_or_else(malformed)
+        Outcome::of(
+            service
+                .replica()
+                .write_for(service.writer(), change, permit)
+                .await?,
+        )
+        .ok_or_else(malformed)
     }
 }
 

@@ -129,13 +129,13 @@ impl Service {
         };
         let response = match reply.into_local() {
             Ok((answer, _)) if answer.is_complete() => answer.into_response(),
-            Ok((answer, _)) => budget.pass(|| answer.into_response()).await,
+            Ok((answer, _)) => self.pass(|| answer.into_response()).await,
             Err(encoded) => {
                 check(encoded.length())?;
                 self.count(encoded.length(), is_read).await?;
                 let bytes = encoded.whole().await?;
                 return match bytes.len() > WINDOW_BYTES {
-                    true => budget.pass(move || decode::response(shape, &bytes)).await,
+                    true => self.pass(move || decode::response(shape, &bytes)).await,
                     false => decode::response(shape, &bytes),
                 };
             }
@@ -171,7 +171,11 @@ impl Service {
             Query::Txn(txn) => store.permits_txn(rights, txn),
             _ => false,
         })?;
-        let answer = self.node().budget.read(store, query).await?;
+        let answer = self
+            .node()
+            .budget
+            .read_for(self.client(), store, query)
+            .await?;
         Ok(Reply::local(answer, self.header(0)?))
     }
 

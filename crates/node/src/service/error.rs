@@ -58,6 +58,21 @@ pub enum Error {
     #[doc(hidden)]
     #[error("this member cannot lead: choose a voter that serves the API")]
     BadSuccessor,
+    /// The caller has reached a limit for one client. The text names it.
+    #[doc(hidden)]
+    #[error("{1}")]
+    Limited(Limit, String),
+}
+
+/// What one client cannot have all of. Nodes send the numbers.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub enum Limit {
+    Turn = 300,
+    Sessions = 301,
+    Store = 302,
+    Quota = 303,
 }
 
 /// The errors without a text. Nodes send the position in this list, so only append to it.
@@ -184,6 +199,7 @@ impl Error {
         match self {
             Self::NoLeader(_) => NO_LEADER,
             Self::Unsupported(_) => UNSUPPORTED,
+            Self::Limited(limit, _) => *limit as u64,
             Self::Other { code, .. } => (*code).into(),
             plain => (PLAIN.iter().position(|it| it == plain))
                 .map_or(UNKNOWN.into(), |at| FIRST_PLAIN + at as u64),
@@ -198,6 +214,9 @@ impl Error {
             (_, Some(plain)) => plain.clone(),
             (NO_LEADER, _) => Self::NoLeader(message),
             (UNSUPPORTED, _) => Self::Unsupported(message),
+            _ if let Ok(Ok(limit)) = i32::try_from(number).map(Limit::try_from) => {
+                Self::Limited(limit, message)
+            }
             _ => Self::Other {
                 code: number.try_into().unwrap_or(UNKNOWN),
                 message,
@@ -250,6 +269,7 @@ mod tests {
             Error::unled(),
             Error::Unsupported("old".into()),
             Error::internal("bad"),
+            Error::Limited(Limit::Quota, "full".into()),
         ];
         for error in PLAIN.iter().chain(&texts) {
             assert_eq!(

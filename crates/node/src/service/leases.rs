@@ -231,7 +231,10 @@ impl Call for LeaseIds {
             service.permit(&store, |rights| store.permits(rights, &renewal))?;
             Some(service.header(store.revision())?)
         };
-        let ttls = service.replica().keep_all_alive(self.ids).await?;
+        let ttls = service
+            .replica()
+            .keep_all_alive(Some(service.caller()), self.ids)
+            .await?;
         Ok(Renewed { header, ttls })
     }
 }
@@ -269,7 +272,7 @@ impl Call for LeaseQuery {
                     let keys = store.lease_keys(id).take(keys_max);
                     keys.map(<[u8]>::to_vec).collect()
                 };
-                service.node().budget.pass(keys).await
+                service.pass(keys).await
             }
             false => Vec::new(),
         };
@@ -310,7 +313,7 @@ impl Call for AllLeases {
             let shown = store.leases().filter(|id| keys.is_all() || is_own(*id));
             shown.map(|id| LeaseId { id }).collect()
         };
-        let leases = service.node().budget.pass(leases).await;
+        let leases = service.pass(leases).await;
         Ok(LeaseList { header, leases })
     }
 }

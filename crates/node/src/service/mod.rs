@@ -40,6 +40,8 @@ mod watch;
 pub use access::Service;
 pub use entries::{TxnOutcome, is_read_only};
 pub use error::Error;
+#[doc(hidden)]
+pub use error::Limit;
 pub use forward::method::Method;
 pub use forward::older::{Client, Items, OlderLeader};
 pub(crate) use forward::serve::serve;

@@ -172,7 +172,7 @@ impl Output for Reply {
         };
         let (budget, is_read) = (&service.node().budget, answer.is_read());
         let pieces = match answer.records() > RECORDS_HERE_MAX {
-            true => budget.pass(move || answer.pieces(&header)).await,
+            true => service.pass(move || answer.pieces(&header)).await,
             false => answer.pieces(&header),
         };
         let mut pinned = Pinned(pieces, &service.state().runtime);
@@ -194,7 +194,7 @@ impl Output for Reply {
             let mut piece = Vec::new();
             if pieces.must_search() {
                 let mut taken = mem::take(pieces);
-                (piece, *pieces) = budget
+                (piece, *pieces) = service
                     .pass(move || (taken.next().unwrap_or_default(), taken))
                     .await;
             } else {

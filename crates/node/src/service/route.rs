@@ -247,7 +247,8 @@ impl Service {
             // The box keeps the deep futures of Raft out of the types of all callers.
             None => call.clone().run(self).boxed().await,
             Some(Path::Link(link)) => {
-                let channel = link.open(method, &self.credentials(), is_impatient);
+                let mut channel = link.open(method, &self.credentials(), is_impatient);
+                channel.client = self.client.clone();
                 channel.send(&call.encoded(), 0).await.map_err(|error| {
                     match error.is_interruption() {
                         // The leader cannot have executed a request whose end it lacks.

@@ -80,10 +80,7 @@ impl Call {
     }
 
     pub(super) fn service(&self) -> Service {
-        self.reader
-            .app
-            .service()
-            .for_client(self.in_flight.clone().and_then(InFlight::into_client))
+        self.reader.app.service()
     }
 
     /// The default mode is as strict as `consistent`.
@@ -259,7 +256,7 @@ impl Call {
         render: impl FnOnce() -> T + Send + 'static,
     ) -> T {
         match bytes as u64 > UNCOUNTED_BYTES {
-            true => self.reader.app.handle().budget().pass(render).await,
+            true => self.reader.app.pass(render).await,
             false => render(),
         }
     }

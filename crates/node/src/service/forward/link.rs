@@ -15,7 +15,7 @@
 //! ```
 //!
 //! A channel sends only as much as its receiver has allowed. So the link is always read, and a slow
-//! client holds up no other one. Channels take turns, so a large message holds up no small one.
+//! client holds up no other one. Clients take turns, and so do the channels of one client.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
@@ -30,11 +30,13 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::time::sleep;
 
 use super::method::Method;
+use crate::limits::shares::Consumer;
+use crate::limits::turns::Turns;
 use crate::service::error::Error;
 
 /// The credit with which each side of a channel begins, and the largest body of a frame.
 pub(crate) const WINDOW_BYTES: usize = 128 << 10;
-/// The most data that waits for the socket. Further senders wait in the order of their arrival.
+/// The most data that waits for the socket. Further senders wait for their turn.
 const QUEUED_BYTES_MAX: usize = 4 * WINDOW_BYTES;
 /// The leader writes at most this much at once. The caller hears nothing of a write until all of it
 /// has arrived, and must not take a thin link for a dead one.
@@ -65,6 +67,8 @@ pub(crate) struct Link {
     queued: Notify,
     /// One permit for each byte that may still be queued.
     room: Semaphore,
+    /// Lets one sender at a time wait for `room`.
+    turns: Turns,
 }
 
 #[derive(Debug, Default)]
@@ -107,6 +111,7 @@ pub(crate) struct Part {
 pub(crate) struct Channel {
     link: Arc<Link>,
     id: u64,
+    pub(crate) client: Option<Consumer>,
 }
 
 /// Takes a new request with its credentials. The method is `None` if only a later version knows it.
@@ -118,6 +123,7 @@ impl Link {
             state: Mutex::default(),
             queued: Notify::new(),
             room: Semaphore::new(QUEUED_BYTES_MAX),
+            turns: Turns::new(1),
         })
     }
 
@@ -138,7 +144,11 @@ impl Link {
         state.add(id, is_impatient);
         state.push(OPEN, id, method as u64, credentials);
         drop(state);
-        Channel { link: self, id }
+        Channel {
+            link: self,
+            id,
+            client: None,
+        }
     }
 
     /// Ends the requests that are better sent to the new leader.
@@ -195,6 +205,7 @@ impl Link {
                     accept(
                         Channel {
                             link: self.clone(),
+                            client: None,
                             id,
                         },
                         method,
@@ -358,10 +369,10 @@ impl Channel {
             });
             let (part, rest) = bytes.split_at(allowed.await?);
             let permits = HEAD_BYTES + part.len();
-            tokio::select! {
-                biased;
-                Ok(room) = self.link.room.acquire_many(permits as u32) => room.forget(),
-                error = self.ended() => return Err(error),
+            match self.link.room.try_acquire_many(permits as u32) {
+                Ok(room) => room.forget(),
+                // Waiting is rare, so its future must not enlarge that of every request.
+                Err(_) => Box::pin(self.await_room(permits as u32)).await?,
             }
             {
                 let mut state = self.link.state();
@@ -373,6 +384,26 @@ impl Channel {
                 return Ok(());
             }
             bytes = rest;
+        }
+    }
+
+    async fn await_room(&self, permits: u32) -> Result<(), Error> {
+        let room = async {
+            let _turn = self
+                .link
+                .turns
+                .take(self.client.clone(), permits.into())
+                .await;
+            self.link
+                .room
+                .acquire_many(permits)
+                .await
+                .map(|it| it.forget())
+        };
+        tokio::select! {
+            biased;
+            Ok(()) = room => Ok(()),
+            error = self.ended() => Err(error),
         }
     }
 

@@ -59,7 +59,8 @@ async fn carry(service: Service, mut tunnel: Tunnel) -> std::io::Result<()> {
     Ok(())
 }
 
-async fn answer(service: Service, channel: Channel, method: Option<Method>) {
+async fn answer(service: Service, mut channel: Channel, method: Option<Method>) {
+    channel.client = service.client.clone();
     let answered = tokio::select! {
         biased;
         _ = channel.ended() => Ok(()),

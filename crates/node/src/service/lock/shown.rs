@@ -113,11 +113,7 @@ impl Call for AllQueues {
         let store = service.consistent.read().await?;
         let now_ms = service.consistent.now_ms();
         let keys = service.judge(store.auth())?.rights.readable().clone();
-        let queues = service
-            .node()
-            .budget
-            .pass(move || all(&store, &keys, now_ms))
-            .await;
+        let queues = service.pass(move || all(&store, &keys, now_ms)).await;
         Ok(Queues { queues })
     }
 }

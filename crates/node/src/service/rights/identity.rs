@@ -3,6 +3,7 @@
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use dui_core::NodeId;
 use dui_kv::{Auth, AuthError, Level, Rights};
@@ -100,6 +101,8 @@ struct Sent {
     address: Vec<u8>,
     #[prost(bool, tag = "8")]
     is_relay: bool,
+    #[prost(uint32, optional, tag = "9")]
+    timeout_ms: Option<u32>,
 }
 
 impl Default for Identity {
@@ -246,7 +249,7 @@ impl Identity {
     }
 
     /// What another node needs to judge the request, and to count it towards `client`.
-    pub(crate) fn encode(&self, client: Option<&Consumer>) -> Vec<u8> {
+    pub(crate) fn encode(&self, client: Option<&Consumer>, timeout: Duration) -> Vec<u8> {
         let sent = Sent {
             client: client.map(Consumer::to_label).unwrap_or_default(),
             kind: self.kind.into(),
@@ -260,13 +263,17 @@ impl Identity {
                 None => Vec::new(),
             },
             is_relay: self.via.is_some(),
+            timeout_ms: timeout.as_millis().try_into().ok(),
         };
         sent.encode_to_vec()
     }
 
     /// The inverse of [`Self::encode`]. An older release sends no bytes, like a program. Bytes that
     /// are not readable stand for a client without rights.
-    pub(crate) fn decode(bytes: &[u8], sender: Sender) -> (Self, Option<Consumer>) {
+    pub(crate) fn decode(
+        bytes: &[u8],
+        sender: Sender,
+    ) -> (Self, Option<Consumer>, Option<Duration>) {
         let sent = (bytes.len() <= SENT_BYTES_MAX).then(|| Sent::decode(bytes).ok());
         let sent = sent.flatten().unwrap_or_else(|| Sent {
             kind: Kind::Unknown.into(),
@@ -286,7 +293,8 @@ impl Identity {
                 ..sender.0
             }),
         };
-        (identity, Consumer::from_label(&sent.client))
+        let timeout = sent.timeout_ms.map(|ms| Duration::from_millis(ms.into()));
+        (identity, Consumer::from_label(&sent.client), timeout)
     }
 }
 

@@ -90,14 +90,18 @@ impl Service {
 
     /// What another node needs to serve a request for this service's caller. It has the token.
     pub fn credentials(&self) -> Vec<u8> {
-        self.identity().encode(self.client.as_ref())
+        self.identity().encode(self.client.as_ref(), self.timeout)
     }
 
     /// The service for a request that `sender` has forwarded with these [`Self::credentials`].
     #[must_use]
     pub fn forwarded_by(self, sender: Sender, credentials: &[u8]) -> Self {
-        let (identity, client) = Identity::decode(credentials, sender);
-        let service = self.forwarded().for_client(client);
+        let (identity, client, senders_timeout) = Identity::decode(credentials, sender);
+        let service = Self {
+            client,
+            senders_timeout,
+            ..self.forwarded()
+        };
         service.acting_for(identity.into())
     }
 
@@ -162,7 +166,9 @@ impl Service {
             }
             Ok(())
         };
-        self.replica().write_if(change, permit).await
+        self.replica()
+            .write_for(self.writer(), change, permit)
+            .await
     }
 
     /// Counts and logs `error`, if it refuses the caller.

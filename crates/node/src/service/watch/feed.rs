@@ -256,13 +256,19 @@ impl Feed {
     }
 
     /// Reads a revision with very many changes on another thread, without the lock of all streams.
-    pub(super) async fn read_long(&mut self, budget: &Budget) -> Result<Vec<Answer>, Error> {
+    pub(super) async fn read_long(
+        &mut self,
+        budget: &Budget,
+        client: Option<&Consumer>,
+    ) -> Result<Vec<Answer>, Error> {
         let Some((mut copy, id, store)) =
             self.feeds.with(self.stream, |it| it.long(self.stream))?
         else {
             return Ok(Vec::new());
         };
-        let (events, copy) = budget.pass(move || (copy.read(id, &store), copy)).await;
+        let (events, copy) = budget
+            .pass_for(client, move || (copy.read(id, &store), copy))
+            .await;
         self.feeds.with(self.stream, |streams| {
             let answers = streams.next_by(self.stream, |watches, id, _| {
                 watches.advance(id, &copy);

@@ -24,7 +24,7 @@ impl Knowledge for Manager {
 }
 
 fn sent(identity: &Identity, is_proven: bool) -> Identity {
-    Identity::decode(&identity.encode(None), sender(is_proven)).0
+    Identity::decode(&identity.encode(None, Duration::ZERO), sender(is_proven)).0
 }
 
 fn sender(is_proven: bool) -> Sender {
@@ -130,7 +130,7 @@ fn with_users_a_client_must_log_in_whatever_the_forwarded_role() {
 #[test]
 fn unreadable_credentials_have_no_rights_even_from_a_manager() {
     for bytes in [vec![0xff; 9], vec![16, 99], vec![0; SENT_BYTES_MAX + 1]] {
-        let (identity, _) = Identity::decode(&bytes, sender(true));
+        let (identity, ..) = Identity::decode(&bytes, sender(true));
         assert!(level(&identity, &Auth::default(), Level::Admin).is_err());
     }
 }
@@ -143,8 +143,10 @@ fn the_leader_learns_whose_limits_apply_and_where_the_client_is() {
         Some(Consumer::Named("ann".into())),
         Some(Consumer::at(ip)),
     ] {
-        let bytes = Identity::anonymous().at(Some(ip)).encode(client.as_ref());
-        let (identity, named) = Identity::decode(&bytes, sender(false));
+        let bytes = Identity::anonymous()
+            .at(Some(ip))
+            .encode(client.as_ref(), Duration::ZERO);
+        let (identity, named, _) = Identity::decode(&bytes, sender(false));
         assert_eq!((identity.address(), named), (Some(ip), client));
     }
 }

@@ -1,0 +1,175 @@
+//! Writes: the way of a change into the leader's log. Clients take turns there, by cost.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use dui_core::Mono;
+use dui_kv::{Change, Response, Store};
+use tokio::sync::RwLock;
+use tokio::time::timeout;
+
+use super::replica::{Replica, entries_of};
+use super::room::{BYTES_PER_COST, REQUEST_COST, ROOM_MAX, ROOM_MIN, Sizing, Written};
+use crate::clock;
+use crate::limits::ledger::Ledger;
+use crate::limits::shares::Consumer;
+use crate::limits::turns::{Turn, Turns};
+use crate::managers::lock;
+use crate::service::{Error, Limit};
+
+/// A write that costs more keeps its turn even if its client gives up.
+const COSTLY: u64 = ROOM_MIN / 8;
+/// A longer wait for a turn is a condition, for [`CROWDED_FOR`].
+const LONG_WAIT: Duration = Duration::from_secs(1);
+const CROWDED_FOR: Duration = Duration::from_secs(5);
+
+/// A client, and whether this is its line for what must not wait behind its own writes.
+type Line = (Option<Consumer>, bool);
+
+/// For whom a change is written. The default is the node itself.
+#[derive(Default)]
+pub(crate) struct Writer<'a> {
+    pub(crate) client: Option<Consumer>,
+    /// The longest wait for a turn.
+    pub(crate) patience: Option<Duration>,
+    pub(crate) ledger: Option<&'a Ledger>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Writes {
+    pub(super) turns: Turns<Line>,
+    sizing: Mutex<Sizing>,
+    /// A change of users holds this alone.
+    users: RwLock<()>,
+    crowded_until: Mutex<Mono>,
+}
+
+impl Writes {
+    pub(super) fn new() -> Self {
+        Self {
+            turns: Turns::new(ROOM_MIN),
+            sizing: Mutex::default(),
+            users: RwLock::default(),
+            crowded_until: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn waiting(&self) -> usize {
+        self.turns.waiting()
+    }
+
+    /// Whether a write has just waited long for its turn.
+    pub(crate) fn is_crowded(&self) -> bool {
+        clock::mono() < *lock(&self.crowded_until)
+    }
+
+    async fn turn(&self, line: Line, cost: u64, patience: Duration) -> Result<Turn<Line>, Error> {
+        let began = clock::mono();
+        let turn = timeout(patience, self.turns.take(line, cost)).await;
+        let now = clock::mono();
+        if now > began + LONG_WAIT {
+            *lock(&self.crowded_until) = now + CROWDED_FOR;
+        }
+        turn.map_err(|_| {
+            let why = format!(
+                "this write got no turn at the leader within {patience:.1?}, and has changed nothing: send fewer or cheaper writes at once, and see \"dui top\""
+            );
+            Error::Limited(Limit::Turn, why)
+        })
+    }
+}
+
+impl Replica {
+    /// Writes a change, and waits until this manager has applied it.
+    pub(crate) async fn write(self: &Arc<Self>, change: Change) -> Result<Response, Error> {
+        self.write_if(change, |_, _| Ok(())).await
+    }
+
+    /// Like [`Self::write_for`], for the node itself.
+    pub(crate) async fn write_if(
+        self: &Arc<Self>,
+        change: Change,
+        permit: impl FnOnce(&Store, &mut Change) -> Result<(), Error>,
+    ) -> Result<Response, Error> {
+        self.write_for(Writer::default(), change, permit).await
+    }
+
+    /// Like [`Self::write`], if `permit` agrees. It sees the users as they are at the change's place
+    /// in the log. What it returns is kept until the change is applied.
+    pub(crate) async fn write_for<Kept>(
+        self: &Arc<Self>,
+        Writer {
+            client,
+            patience,
+            ledger,
+        }: Writer<'_>,
+        mut change: Change,
+        permit: impl FnOnce(&Store, &mut Change) -> Result<Kept, Error>,
+    ) -> Result<Response, Error> {
+        // A client cannot make these by itself: the service refuses each write without a key.
+        if !change.is_adoption() && !change.is_auth() && !change.is_consul() {
+            change.check_within(self.tuning.limits())?;
+        }
+        let (group, writes) = (self.led_group()?, &self.writes);
+        let visits = group.agreed().borrow().state.kv().cost_of(&change) as u64;
+        let cost =
+            ROOM_MAX.min(REQUEST_COST + visits + change.encoded_len() as u64 / BYTES_PER_COST);
+        let (_alone, _beside);
+        let turn = if change.is_auth() {
+            _alone = writes.users.write().await;
+            None
+        } else {
+            let line = (client.clone(), is_urgent(&change));
+            let turn = writes
+                .turn(line, cost, patience.unwrap_or(Duration::MAX))
+                .await?;
+            _beside = writes.users.read().await;
+            Some(turn)
+        };
+        let was_alone = turn.as_ref().is_none_or(Turn::is_alone);
+        if !was_alone {
+            // Other changes are in progress. Yield, so that this thread first reads all requests
+            // that have arrived. The changes of these requests are then written together. They need
+            // only one disk sync, and one request to each follower.
+            tokio::task::yield_now().await;
+        }
+        let _kept = permit(&entries_of(&group), &mut change)?;
+        let admitting = self.admission().admit(&group, &change, || self.now_ms());
+        let _space = admitting.await?.ok_or(dui_kv::Error::NoSpace)?;
+        if let Some(ledger) = ledger {
+            ledger.note(client.as_ref(), |it| it.cost += cost);
+        }
+        let replica = self.clone();
+        let writing = async move {
+            let began = clock::mono();
+            let response = replica.propose(&group, change).await;
+            if let (Some(turn), Ok(_) | Err(Error::Refused(_))) = (turn, &response) {
+                let (now, sizing) = (clock::mono(), &replica.writes.sizing);
+                let took = now.saturating_sub(began);
+                let written = Written {
+                    client,
+                    cost,
+                    took,
+                    was_alone,
+                };
+                turn.end(|room, is_needed| lock(sizing).next(now, room, is_needed, written));
+            }
+            response
+        };
+        match cost > COSTLY {
+            true => (self.runtime.spawn(writing).await).unwrap_or(Err(Error::Stopped)),
+            false => writing.await,
+        }
+    }
+}
+
+/// Another client may wait for the end of a lease, and an operator can share a client's address.
+fn is_urgent(change: &Change) -> bool {
+    match change {
+        Change::Once(once) => once.change.iter().any(is_urgent),
+        _ => matches!(
+            change,
+            Change::Revoke(_) | Change::Compact(_) | Change::Alarm(_)
+        ),
+    }
+}

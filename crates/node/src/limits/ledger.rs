@@ -1,0 +1,149 @@
+//! Ledger: what each client has asked of this node in the last few seconds.
+
+use std::collections::HashMap;
+use std::mem::take;
+use std::net::Ipv4Addr;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use dui_core::Mono;
+use serde::{Deserialize, Serialize};
+
+use super::budget::Budget;
+use super::shares::Consumer;
+use crate::clock;
+use crate::consistent::REQUEST_COST;
+use crate::managers::lock;
+
+/// Rates cover the present period, and the one before.
+const PERIOD: Duration = Duration::from_secs(5);
+/// With this many clients in a period, the cheaper half of them is forgotten.
+const CLIENTS_MAX: usize = 1_024;
+/// A node passes about this many bytes on in a microsecond.
+const BYTES_PER_COST: u64 = 256;
+/// The row of the clients that have no limits of their own: those on this host, without a token.
+pub(crate) const OWN_HOST: Consumer = Consumer::Host(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST));
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Counts {
+    requests: u64,
+    bytes: u64,
+    /// Roughly microseconds.
+    pub(crate) cost: u64,
+    refusals: u64,
+}
+
+/// The same as [`Counts`], for each second.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Rates {
+    pub(crate) requests: f32,
+    pub(crate) bytes: f32,
+    pub(crate) cost: f32,
+    pub(crate) refusals: f32,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Ledger(Mutex<Periods>);
+
+#[derive(Debug, Default)]
+struct Periods {
+    began: Mono,
+    present: HashMap<Consumer, Counts>,
+    previous: HashMap<Consumer, Counts>,
+}
+
+impl Budget {
+    /// Counts an answered request of `client`, with the bytes of both directions.
+    #[doc(hidden)]
+    pub fn note_request(&self, client: Option<&Consumer>, bytes: usize, is_refused: bool) {
+        self.ledger().note(client, |it| {
+            it.requests += 1;
+            it.refusals += u64::from(is_refused);
+            it.cost += REQUEST_COST;
+            it.add_bytes(bytes);
+        });
+    }
+
+    /// Counts a later part of an answer.
+    #[doc(hidden)]
+    pub fn note_bytes(&self, client: Option<&Consumer>, bytes: usize) {
+        self.ledger().note(client, |it| it.add_bytes(bytes));
+    }
+}
+
+impl Counts {
+    fn add_bytes(&mut self, bytes: usize) {
+        self.bytes += bytes as u64;
+        self.cost += bytes as u64 / BYTES_PER_COST;
+    }
+}
+
+impl Ledger {
+    pub(crate) fn note(&self, client: Option<&Consumer>, count: impl FnOnce(&mut Counts)) {
+        let (now, client) = (clock::mono(), client.cloned().unwrap_or(OWN_HOST));
+        count(lock(&self.0).row(now, client));
+    }
+
+    pub(crate) fn rates(&self) -> HashMap<Consumer, Rates> {
+        lock(&self.0).rates(clock::mono())
+    }
+}
+
+impl Periods {
+    fn row(&mut self, now: Mono, client: Consumer) -> &mut Counts {
+        self.advance(now);
+        if self.present.len() >= CLIENTS_MAX {
+            let mut all = Vec::from_iter(self.present.drain());
+            all.sort_unstable_by_key(|it| it.1.cost);
+            self.present.extend(all.drain(CLIENTS_MAX / 2..));
+        }
+        self.present.entry(client).or_default()
+    }
+
+    fn rates(&mut self, now: Mono) -> HashMap<Consumer, Rates> {
+        self.advance(now);
+        let seconds = (PERIOD + now.saturating_sub(self.began)).as_secs_f32();
+        let mut all = HashMap::<_, Rates>::new();
+        for (client, counts) in self.present.iter().chain(&self.previous) {
+            let rates = all.entry(client.clone()).or_default();
+            rates.requests += counts.requests as f32 / seconds;
+            rates.bytes += counts.bytes as f32 / seconds;
+            rates.cost += counts.cost as f32 / seconds;
+            rates.refusals += counts.refusals as f32 / seconds;
+        }
+        all
+    }
+
+    fn advance(&mut self, now: Mono) {
+        if now >= self.began + 2 * PERIOD {
+            *self = Self {
+                began: now,
+                ..Self::default()
+            };
+        } else if now >= self.began + PERIOD {
+            (self.previous, self.began) = (take(&mut self.present), self.began + PERIOD);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_busy_client_keeps_its_row_among_ten_thousand_and_loses_it_when_it_rests() {
+        let mut periods = Periods::default();
+        for number in 0..10_000 {
+            let (now, other) = (
+                Mono::from_millis(number.into()),
+                Ipv4Addr::from_bits(number),
+            );
+            periods.row(now, Consumer::Host(other.into())).cost += 1;
+            periods.row(now, OWN_HOST).cost += 1;
+        }
+        let rates = periods.rates(Mono::from_millis(9_999));
+        assert!(rates.len() <= 2 * CLIENTS_MAX);
+        assert_eq!(rates[&OWN_HOST].cost.round(), 1_000.0);
+        assert!(periods.rates(Mono::from_secs(15)).is_empty());
+    }
+}
