@@ -264,9 +264,8 @@ impl InFlight {
     /// Counts the size of the response against the memory budget. If the budget is full and the
     /// request is read-only (`reads`), returns a refusal instead of the response.
     pub(crate) fn answered(self, response: Response, reads: bool) -> Response {
-        let answer = (response.body().size_hint().lower() as usize)
-            .max(self.0.answer.load(Ordering::Relaxed));
-        let bytes = self.0.body.load(Ordering::Relaxed) + answer;
+        let bytes =
+            self.0.body.load(Ordering::Relaxed) + response.body().size_hint().lower() as usize;
         (self.0.budget).note_request(self.0.account.consumer(), bytes, is_refusal(&response));
         // A stream has the size 0 here. Its messages are charged one by one.
         if response.extensions().get::<Claimed>().is_none() {

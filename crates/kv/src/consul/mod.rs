@@ -6,6 +6,7 @@
 
 mod draft;
 mod messages;
+mod pages;
 mod tables;
 
 pub(crate) use draft::Draft;
@@ -13,4 +14,5 @@ pub use messages::{
     Failed, Fault, Listing, OPS_MAX, Op, Outcome, Pair, Request, SESSIONS_MAX, Session,
     TXN_ANSWER_BYTES_MAX, Verb,
 };
+pub use pages::Pages;
 pub(crate) use tables::{Delay, Note, ROW_BYTES, Tables};

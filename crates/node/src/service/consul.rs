@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dui_kv::consul::{Listing, Outcome, Pair, Request, Session, Verb};
+use dui_kv::consul::{Listing, Outcome, Pages, Request, Verb};
 use dui_kv::{AuthError, Change, KeySet, Keys, Level, RangeRequest, Span, Store};
 use prost::{Message, Oneof};
 use tokio::time::timeout;
@@ -11,6 +11,7 @@ use super::access::Service;
 use super::decode::malformed;
 use super::error::Error;
 use super::forward::method::Method;
+pub use super::listed::Listed;
 use super::rights::owner::Owner;
 use super::route::{Call, Effect, Needs, Plan};
 
@@ -73,6 +74,12 @@ impl Service {
 
     #[doc(hidden)]
     pub async fn consul_read(&self, read: Read) -> Result<Listing, Error> {
+        Ok(self.call(read).await?.begin(usize::MAX).await?.0)
+    }
+
+    /// Like [`Self::consul_read`], for a caller that passes the answer on.
+    #[doc(hidden)]
+    pub async fn consul_list(&self, read: Read) -> Result<Listed, Error> {
         self.call(read).await
     }
 
@@ -195,7 +202,7 @@ impl Call for NextSession {
 }
 
 impl Call for Read {
-    type Output = Listing;
+    type Output = Listed;
 
     fn plan(&self) -> Plan {
         reading(Method::ConsulRead, self.is_stale)
@@ -205,7 +212,7 @@ impl Call for Read {
         self.encode_to_vec()
     }
 
-    async fn run(mut self, service: &Service) -> Result<Listing, Error> {
+    async fn run(mut self, service: &Service) -> Result<Listed, Error> {
         let store = service.to_read(self.is_stale).await?;
         let granted = service.permit(&store, |it| it.level() >= Level::Read)?;
         let readable = granted.rights.readable();
@@ -216,18 +223,14 @@ impl Call for Read {
                     .covers(keys)
                     .then_some(())
                     .ok_or(AuthError::Forbidden)?;
-                let mut listing = self.listing(
-                    &store,
-                    store.index_of(keys),
-                    store.pairs(keys),
-                    Pair::bytes,
-                    |it| &mut it.pairs,
-                );
-                listing.ranges.push(RangeRequest {
+                let (index, set) = (store.index_of(keys), KeySet::from_iter([keys.into()]));
+                let range = RangeRequest {
                     key: key.into(),
                     ..RangeRequest::default()
-                });
-                listing
+                };
+                self.listed(store, index, vec![range], |it| {
+                    Pages::of_keys(it, &set, None)
+                })
             }
             Subject::Tree(prefix) => {
                 let keys = KeySet::from_iter([Span::prefix(prefix.as_bytes())]).within(readable);
@@ -237,10 +240,10 @@ impl Call for Read {
                     .map(|it| store.index_visits(it.keys()))
                     .sum();
                 service
-                    .visiting(visits, move || self.tree(&store, &keys, prefix.len()))
+                    .visiting(visits, move || self.tree(store, &keys, prefix.len()))
                     .await
             }
-            Subject::Session(lease) => self.sessions(&store, store.session(lease).into_iter()),
+            Subject::Session(lease) => self.sessions(store, vec![lease]),
             Subject::Sessions(node) => {
                 let identity = service.identity().clone();
                 service
@@ -254,7 +257,8 @@ impl Call for Read {
                         let all = store
                             .sessions()
                             .filter(|it| node.is_empty() || it.node.eq_ignore_ascii_case(&node));
-                        self.sessions(&store, all.filter(|it| is_shown(it.lease)))
+                        let leases = all.map(|it| it.lease).filter(|id| is_shown(*id)).collect();
+                        self.sessions(store, leases)
                     })
                     .await
             }
@@ -263,64 +267,45 @@ impl Call for Read {
 }
 
 impl Read {
-    fn tree(&self, store: &Store, keys: &KeySet, skipped: usize) -> Listing {
-        let all = keys.spans();
-        let spans = || all.iter();
-        let index = spans()
-            .map(|it| store.index_of(it.keys()))
-            .max()
-            .unwrap_or(1);
-        let pairs: Box<dyn Iterator<Item = Pair>> = match &self.separator {
-            None => Box::new(spans().flat_map(|it| store.pairs(it.keys()))),
-            Some(separator) => {
-                let names = spans().flat_map(|it| store.names(it, skipped, separator.as_bytes()));
-                Box::new(names.map(|key| Pair {
-                    key: key.into(),
-                    ..Pair::default()
-                }))
-            }
-        };
-        let mut listing = self.listing(store, index, pairs, Pair::bytes, |it| &mut it.pairs);
-        listing.pairs.dedup_by(|one, other| one.key == other.key);
-        let range = |it: &Span| RangeRequest {
-            key: it.start.clone(),
-            range_end: it.end.clone().max(vec![0]),
+    fn tree(&self, store: Store, keys: &KeySet, skipped: usize) -> Listed {
+        let spans = keys.spans();
+        let index = spans.iter().map(|it| store.index_of(it.keys())).max();
+        let ranges = spans.into_iter().map(|it| RangeRequest {
+            key: it.start,
+            range_end: it.end.max(vec![0]),
             ..RangeRequest::default()
-        };
-        listing.ranges.extend(spans().map(range));
-        listing
-    }
-
-    fn sessions<'a>(&self, store: &Store, all: impl Iterator<Item = &'a Session>) -> Listing {
-        let bytes = |it: &Session| it.encoded_len() + size_of::<Session>();
-        self.listing(store, store.sessions_index(), all.cloned(), bytes, |it| {
-            &mut it.sessions
+        });
+        let names = self.separator.clone().map(|it| (skipped, it));
+        self.listed(store, index.unwrap_or(1), ranges.collect(), |it| {
+            Pages::of_keys(it, keys, names)
         })
     }
 
-    fn listing<T>(
+    fn sessions(&self, store: Store, leases: Vec<i64>) -> Listed {
+        let index = store.sessions_index();
+        self.listed(store, index, Vec::new(), |it| {
+            Pages::of_sessions(it, leases)
+        })
+    }
+
+    fn listed(
         &self,
-        store: &Store,
+        store: Store,
         index: u64,
-        items: impl Iterator<Item = T>,
-        size: fn(&T) -> usize,
-        list: fn(&mut Listing) -> &mut Vec<T>,
-    ) -> Listing {
-        let (mut listing, mut bytes) = (
-            Listing {
-                index,
-                revision: store.revision(),
-                ..Listing::default()
-            },
-            0,
-        );
-        for item in items.take(if index > self.after { usize::MAX } else { 0 }) {
-            bytes += size(&item) as u64;
-            list(&mut listing).extend((bytes <= self.bytes_max).then_some(item));
-        }
-        if bytes > self.bytes_max {
-            (*list(&mut listing), listing.withheld_bytes) = (Vec::new(), bytes);
-        }
-        listing
+        ranges: Vec<RangeRequest>,
+        pages: impl FnOnce(Store) -> Pages,
+    ) -> Listed {
+        let revision = store.revision();
+        let head = Listing {
+            index,
+            revision,
+            ranges,
+            ..Listing::default()
+        };
+        Listed::new(
+            head,
+            (index > self.after).then(|| pages(store)),
+            self.bytes_max,
+        )
     }
 }

@@ -26,6 +26,7 @@ mod forward;
 mod gathering;
 mod keeper;
 mod leases;
+mod listed;
 mod lock;
 #[doc(hidden)]
 pub mod maintenance;

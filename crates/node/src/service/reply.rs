@@ -127,7 +127,20 @@ pub(super) trait Output: Send + Sized {
 
 impl<M: Message + Default> Output for M {
     async fn send(self, service: &Service, to: &Channel) -> Result<(), Error> {
-        send_counted(&self.encode_to_vec(), service, to).await
+        let length = self.encoded_len();
+        if length <= WINDOW_BYTES {
+            return send_counted(&self.encode_to_vec(), service, to).await;
+        }
+        let budget = &service.node().budget;
+        let claim = budget.reading(service.client.clone());
+        to.send(&[], length).await?;
+        // The request may have been a write, so its answer is never refused.
+        if budget.turn(&claim, length, 0).await.is_err() {
+            claim.force(length);
+        }
+        let bytes = self.encode_to_vec();
+        drop(self);
+        to.send(&bytes, 0).await
     }
 
     async fn receive(from: Channel) -> Result<Self, Error> {
@@ -152,10 +165,34 @@ pub(super) async fn send_counted(
     to.send(message, 0).await
 }
 
-/// Drops pieces away from the event loop. They can be the last owner of millions of versions.
-struct Pinned<'a>(Pieces, &'a Handle);
+/// A message that is encoded from a pinned state while it is sent.
+pub(super) trait Source: Iterator<Item = Vec<u8>> + Default + Send + 'static {
+    /// The bytes of all further pieces.
+    fn left(&self) -> usize;
+    /// What it needs besides one piece.
+    fn memory(&self) -> usize;
+    /// Whether the next piece can take long.
+    fn must_search(&self) -> bool;
+}
 
-impl Drop for Pinned<'_> {
+impl Source for Pieces {
+    fn left(&self) -> usize {
+        self.left()
+    }
+
+    fn memory(&self) -> usize {
+        self.memory()
+    }
+
+    fn must_search(&self) -> bool {
+        self.must_search()
+    }
+}
+
+/// Drops pieces away from the event loop. They can be the last owner of millions of versions.
+struct Pinned<'a, S: Source>(S, &'a Handle);
+
+impl<S: Source> Drop for Pinned<'_, S> {
     fn drop(&mut self) {
         if self.0.left() > WINDOW_BYTES || self.0.memory() > 0 {
             let pieces = mem::take(&mut self.0);
@@ -164,46 +201,55 @@ impl Drop for Pinned<'_> {
     }
 }
 
+/// Sends a message of any size with bounded memory, as fast as the other node takes it.
+pub(super) async fn send_pieces(
+    pieces: impl Source,
+    is_read: bool,
+    service: &Service,
+    to: &Channel,
+) -> Result<(), Error> {
+    let mut pinned = Pinned(pieces, &service.state().runtime);
+    let (pieces, budget) = (&mut pinned.0, &service.node().budget);
+    let claim = (pieces.left() > FREE_BYTES).then(|| budget.reading(service.client.clone()));
+    if let Some(claim) = &claim {
+        // The length tells the caller that the request is answered, however long its turn takes.
+        to.send(&[], pieces.left()).await?;
+        let bytes = pieces.memory() + pieces.left().min(WINDOW_BYTES);
+        match is_read {
+            true => budget
+                .turn(claim, bytes, 0)
+                .await
+                .map_err(|_| Error::Overloaded)?,
+            false => claim.force(bytes),
+        }
+    }
+    while pieces.left() > 0 {
+        let piece;
+        if pieces.must_search() {
+            let mut taken = mem::take(pieces);
+            (piece, *pieces) = service.pass(move || (taken.next(), taken)).await;
+        } else {
+            piece = pieces.next();
+        }
+        let piece = piece.ok_or_else(|| Error::internal("an answer is shorter than announced"))?;
+        let sent = timeout(STALL_MAX, to.send(&piece, pieces.left())).await;
+        sent.map_err(|_| Error::TimedOut)??;
+    }
+    Ok(())
+}
+
 impl Output for Reply {
     async fn send(self, service: &Service, to: &Channel) -> Result<(), Error> {
         let (answer, header) = match self.0 {
             Ok(local) => local,
             Err(encoded) => return to.send(&encoded.whole().await?, 0).await,
         };
-        let (budget, is_read) = (&service.node().budget, answer.is_read());
+        let is_read = answer.is_read();
         let pieces = match answer.records() > RECORDS_HERE_MAX {
             true => service.pass(move || answer.pieces(&header)).await,
             false => answer.pieces(&header),
         };
-        let mut pinned = Pinned(pieces, &service.state().runtime);
-        let pieces = &mut pinned.0;
-        let claim = (pieces.left() > FREE_BYTES).then(|| budget.reading(service.client.clone()));
-        if let Some(claim) = &claim {
-            // The length tells the caller that the request is answered, however long its turn takes.
-            to.send(&[], pieces.left()).await?;
-            let bytes = pieces.memory() + pieces.left().min(WINDOW_BYTES);
-            match is_read {
-                true => budget
-                    .turn(claim, bytes, 0)
-                    .await
-                    .map_err(|_| Error::Overloaded)?,
-                false => claim.force(bytes),
-            }
-        }
-        while pieces.left() > 0 {
-            let mut piece = Vec::new();
-            if pieces.must_search() {
-                let mut taken = mem::take(pieces);
-                (piece, *pieces) = service
-                    .pass(move || (taken.next().unwrap_or_default(), taken))
-                    .await;
-            } else {
-                pieces.write(&mut piece);
-            }
-            let sent = timeout(STALL_MAX, to.send(&piece, pieces.left())).await;
-            sent.map_err(|_| Error::TimedOut)??;
-        }
-        Ok(())
+        send_pieces(pieces, is_read, service, to).await
     }
 
     async fn receive(from: Channel) -> Result<Self, Error> {

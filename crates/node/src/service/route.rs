@@ -10,6 +10,7 @@
 //! harmless. In all other cases, the caller learns that the outcome is unknown.
 
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use dui_core::NodeId;
@@ -20,6 +21,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::access::{Service, TIME_MAX};
 use super::error::Error;
+use super::forward::link::WINDOW_BYTES;
 use super::forward::links::{FORMER_LEADER_MAX, Path};
 use super::forward::method::{Class, Method};
 use super::forward::older::OlderCall;
@@ -99,14 +101,15 @@ impl Service {
                     let (node, path) = path.unzip();
                     let sent = method.is_long().then(Instant::now);
                     let is_judged_here = path.is_none();
-                    let attempt = pin!(self.attempt(path, &call, plan));
+                    let is_arriving = AtomicBool::new(false);
+                    let attempt = pin!(self.attempt(path, &call, plan, &is_arriving));
                     let error = tokio::select! {
                         biased;
                         answer = attempt => match answer {
                             Ok(answer) => return Ok(answer),
                             Err(error) => error,
                         },
-                        () = self.expiry(began), if sent.is_none() => Error::TimedOut,
+                        () = self.expiry(began, &is_arriving), if sent.is_none() => Error::TimedOut,
                     };
                     if sent.is_some_and(|sent| sent.elapsed() > WAIT_MIN) {
                         tries.until = Instant::now() + search;
@@ -241,6 +244,7 @@ impl Service {
         path: Option<Path>,
         call: &C,
         Plan(method, _, effect): Plan,
+        is_arriving: &AtomicBool,
     ) -> Result<C::Output, Error> {
         let is_impatient = effect != Effect::Writes && !method.is_long();
         match path {
@@ -256,6 +260,7 @@ impl Service {
                         false => error,
                     }
                 })?;
+                is_arriving.store(channel.announced().await? > WINDOW_BYTES, Relaxed);
                 C::Output::receive(channel).await
             }
             Some(Path::Older(node, adapter)) => {
@@ -290,9 +295,13 @@ impl Service {
     }
 
     /// Waits until a request must give up. Beyond [`TIME_MAX`], only a node with a leader waits.
-    async fn expiry(&self, began: Instant) {
+    /// A large answer that has begun takes as long as the link needs.
+    async fn expiry(&self, began: Instant, is_arriving: &AtomicBool) {
         sleep_until(began + self.timeout.min(TIME_MAX)).await;
         let _ = Box::pin(timeout_at(began + self.timeout, self.leader_lost())).await;
+        if is_arriving.load(Relaxed) {
+            std::future::pending().await
+        }
     }
 }
 

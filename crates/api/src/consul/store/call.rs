@@ -10,7 +10,7 @@ use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::Response;
 use dui_kv::consul::{Fault, Listing, Outcome, Request, TXN_ANSWER_BYTES_MAX};
 use dui_node::service::consul::{Read, Subject};
-use dui_node::service::{Error, Service};
+use dui_node::service::{Error, Items, Service};
 use tokio::time::{Instant, sleep};
 
 use super::wire::{check_namespaces, failed, internal, refused};
@@ -21,6 +21,8 @@ use crate::services::reader::{Reader, WAIT_MAX};
 
 /// A larger answer is fetched only when this node has reserved the memory.
 const UNCOUNTED_BYTES: u64 = 64 << 10;
+/// A larger listing is passed on while it arrives.
+const WHOLE_BYTES: usize = 256 << 10;
 const ANSWER_BYTES_MAX: u64 = 256 << 20;
 /// The pause after a watch has failed, and before a node without a leader says so.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -132,7 +134,7 @@ impl Call {
         &self,
         subject: Subject,
         separator: Option<String>,
-    ) -> Result<Listing, Failure> {
+    ) -> Result<(Listing, Option<Items<Listing>>), Failure> {
         // A holder that is cut off must have used up its retries before another gets its lock.
         let cut_off = async {
             sleep(PAUSE).await;
@@ -149,7 +151,7 @@ impl Call {
         &self,
         subject: Subject,
         separator: Option<String>,
-    ) -> Result<Listing, Failure> {
+    ) -> Result<(Listing, Option<Items<Listing>>), Failure> {
         let (after, wait) = self.parameters.blocking()?;
         let (service, end) = (self.service(), Instant::now() + wait.min(WAIT_MAX));
         let mut read = Read {
@@ -157,26 +159,27 @@ impl Call {
             separator,
             is_stale: self.is_stale()?,
             after,
-            bytes_max: UNCOUNTED_BYTES,
+            bytes_max: ANSWER_BYTES_MAX,
         };
         loop {
-            let listing = service.consul_read(read.clone()).await.map_err(failed)?;
+            let listed = service.consul_list(read.clone()).await.map_err(failed)?;
+            if listed.length() as u64 > UNCOUNTED_BYTES {
+                // A page can end with a value of the largest size.
+                let page = WHOLE_BYTES + service.limits().request_bytes();
+                self.reserve(listed.length().min(page) as u64).await?;
+            }
+            let (listing, rest) = listed.begin(WHOLE_BYTES).await.map_err(failed)?;
             if listing.index <= read.after {
                 if !Box::pin(self.may_have_changed(&service, &read, listing, end)).await? {
                     read.after = 0;
                 }
-            } else if listing.withheld_bytes > ANSWER_BYTES_MAX {
+            } else if listing.withheld_bytes != 0 {
                 return Err(Failure(
                     StatusCode::PAYLOAD_TOO_LARGE,
                     ANSWER_TOO_LARGE.into(),
                 ));
-            } else if listing.withheld_bytes > 0 {
-                // With room to grow in the meantime.
-                let more = listing.withheld_bytes + listing.withheld_bytes / 8 - read.bytes_max;
-                (read.bytes_max, read.after) = (read.bytes_max + more, 0);
-                self.reserve(more).await?;
             } else {
-                return Ok(listing);
+                return Ok((listing, rest));
             }
         }
     }

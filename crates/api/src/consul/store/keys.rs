@@ -4,7 +4,7 @@ use axum::http::StatusCode;
 use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use dui_kv::consul::{Fault, Listing, Op, Pair, Request, Verb};
+use dui_kv::consul::{Fault, Listing, Op, Request, Verb};
 use dui_node::service::consul::Subject;
 
 use super::call::Call;
@@ -25,9 +25,7 @@ pub(crate) async fn get(call: Call) -> Result<Response, Failure> {
         .given("separator")
         .or(call.parameters.given("seperator"));
     let separator = are_names.then(|| separator.unwrap_or_default().into());
-    let Listing {
-        index, mut pairs, ..
-    } = call
+    let (mut first, rest) = call
         .read(
             if is_tree {
                 Subject::Tree(key)
@@ -37,9 +35,9 @@ pub(crate) async fn get(call: Call) -> Result<Response, Failure> {
             separator,
         )
         .await?;
-    pairs.retain(|it| str::from_utf8(&it.key).is_ok());
-    let response = match pairs.first() {
-        None if !(are_names && is_root) => StatusCode::NOT_FOUND.into_response(),
+    first.pairs.retain(|it| str::from_utf8(&it.key).is_ok());
+    let response = match first.pairs.first() {
+        None if rest.is_none() && !(are_names && is_root) => StatusCode::NOT_FOUND.into_response(),
         // The dashboard has the same origin, so a browser must not run a value.
         Some(pair) if !is_tree && call.has("raw") => {
             let headers = [
@@ -50,17 +48,14 @@ pub(crate) async fn get(call: Call) -> Result<Response, Failure> {
             (headers, pair.value.clone()).into_response()
         }
         _ => {
-            let bytes = pairs.iter().map(Pair::bytes).sum();
-            json_response(
-                call.render(bytes, move || match are_names {
-                    true => array(pairs.iter().filter_map(shown).map(|it| it.key)),
-                    false => array(pairs.iter().filter_map(shown)),
-                })
-                .await,
-            )
+            let render: fn(&Listing) -> _ = match are_names {
+                true => |page| array(page.pairs.iter().filter_map(shown).map(|it| it.key)),
+                false => |page| array(page.pairs.iter().filter_map(shown)),
+            };
+            return Ok(call.array(first, rest.filter(|_| is_tree), render).await);
         }
     };
-    Ok(call.indexed(index, response))
+    Ok(call.indexed(first.index, response))
 }
 
 pub(crate) async fn put(call: Call, body: Result<Body, Refusal>) -> Result<Response, Failure> {

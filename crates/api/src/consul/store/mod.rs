@@ -1,5 +1,6 @@
 //! Store: Consul's routes for keys, transactions and sessions. They translate to [`dui_kv::consul`].
 
+mod array;
 mod call;
 pub(crate) mod keys;
 pub(crate) mod reaper;

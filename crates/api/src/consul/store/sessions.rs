@@ -27,8 +27,6 @@ const TTL: RangeInclusive<Duration> = Duration::from_secs(10)..=Duration::from_h
 const LOCK_DELAY: Duration = Duration::from_secs(15);
 /// How long a new session waits for the catalog of a node that starts.
 const START_MAX: Duration = Duration::from_secs(5);
-/// About the size of a session in JSON.
-const SHOWN_BYTES: usize = 256;
 
 /// The names of the fields are in lower case, because Consul takes any.
 #[derive(Default, Deserialize)]
@@ -120,23 +118,22 @@ pub(crate) async fn renew(call: Call) -> Result<Response, Failure> {
 }
 
 pub(crate) async fn info(call: Call) -> Result<Response, Failure> {
-    answer(&call, Subject::Session(lease_of(named(&call, "session")?))).await
+    answer(Subject::Session(lease_of(named(&call, "session")?)), call).await
 }
 
 pub(crate) async fn of_node(call: Call) -> Result<Response, Failure> {
-    answer(&call, Subject::Sessions(named(&call, "node name")?.into())).await
+    answer(Subject::Sessions(named(&call, "node name")?.into()), call).await
 }
 
 pub(crate) async fn list(call: Call) -> Result<Response, Failure> {
-    answer(&call, Subject::Sessions(String::new())).await
+    answer(Subject::Sessions(String::new()), call).await
 }
 
-async fn answer(call: &Call, subject: Subject) -> Result<Response, Failure> {
-    let listing = call.read(subject, None).await?;
-    let text = call.render(listing.sessions.len() * SHOWN_BYTES, move || {
-        array(listing.sessions.iter().map(shown))
-    });
-    Ok(call.indexed(listing.index, json_response(text.await)))
+async fn answer(subject: Subject, call: Call) -> Result<Response, Failure> {
+    let (first, rest) = call.read(subject, None).await?;
+    Ok(call
+        .array(first, rest, |page| array(page.sessions.iter().map(shown)))
+        .await)
 }
 
 /// Never from a stale copy, which would call a new session ended.

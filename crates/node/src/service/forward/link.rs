@@ -422,6 +422,12 @@ impl Channel {
         .await
     }
 
+    /// Waits until a message begins, and returns its length.
+    pub(crate) async fn announced(&self) -> Result<usize, Error> {
+        self.until(|slot| slot.inbox.front().map(Part::length))
+            .await
+    }
+
     /// Waits for the next whole message.
     pub(crate) async fn message(&self) -> Result<Bytes, Error> {
         self.complete(self.part().await?).await
