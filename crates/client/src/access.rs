@@ -49,6 +49,9 @@ pub struct NewToken {
     /// Limits the token to these services.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub services: Vec<String>,
+    /// Limits the size of the consistent entries with its prefixes. It needs the role `write`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota_bytes: Option<u64>,
     /// How long the token lasts, such as `90d`: 1 s to 10 years. Default: until it is revoked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<String>,
@@ -67,6 +70,9 @@ pub struct ApiToken {
     pub prefixes: Vec<String>,
     /// The services to which it is limited.
     pub services: Vec<String>,
+    /// Only if it has one: the limit for the consistent entries with its prefixes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota_bytes: Option<u64>,
     /// When it was made, in RFC 3339 format.
     pub created_at: String,
     /// When it ends. `null` if it lasts until it is revoked.

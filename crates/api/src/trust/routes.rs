@@ -127,6 +127,9 @@ pub(crate) async fn create_token(
     let line = line
         .and_then(|it| it.with_services(new.services))
         .map_err(bad)?;
+    let line = line
+        .with_quota(new.quota_bytes)
+        .ok_or_else(|| bad("a quota must be above 0, and needs the role write and a prefix"))?;
     // Browsers and proxies would drop such a part from the URL that revokes it.
     if matches!(&*new.name, "." | "..") {
         return Err(bad("the name must not be . or .."));
@@ -439,6 +442,7 @@ fn shown_token(row: &roster::Token) -> ApiToken {
                 .map(|it| String::from_utf8_lossy(it).into()),
         );
         it.services = line.services().into();
+        it.quota_bytes = line.rights().quota_bytes();
     }
     it.name.clone_from(&row.name);
     (it.created_at, it.expires_at) = (rfc3339(row.created_ms), row.expires_ms.map(rfc3339));

@@ -9,7 +9,7 @@ use dui_api::Role;
 
 use super::address::Ask;
 use super::times::Times;
-use super::values::{duration, number, one_of};
+use super::values::{duration, number, one_of, size};
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -174,6 +174,9 @@ pub(crate) struct CreateArgs {
     pub(crate) ask: Ask,
     #[command(flatten)]
     pub(crate) rights: TokenRights,
+    /// Limits the size of the consistent entries with its prefixes, such as 100MiB.
+    #[arg(long, value_name = "SIZE", value_parser = size, requires = "prefix")]
+    pub(crate) quota: Option<u64>,
     /// How long the token lasts [default: until it is revoked].
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     pub(crate) ttl: Option<Duration>,

@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::builder::{PossibleValuesParser, TypedValueParser, ValueParser};
 use dui_client::{Ack, Role};
 
+use crate::settings::bytes_in;
 use crate::time::parse_duration;
 
 /// Returns a parser that accepts one of `words`. Shell completion offers these words.
@@ -59,4 +60,9 @@ pub(super) fn ack(text: &str) -> Result<Ack, String> {
 
 pub(super) fn duration(text: &str) -> Result<Duration, String> {
     parse_duration(text).ok_or_else(|| "give a duration such as 500ms, 8s or 30d".into())
+}
+
+pub(super) fn size(text: &str) -> Result<u64, String> {
+    let bytes = bytes_in(text).filter(|it| *it > 0);
+    bytes.ok_or_else(|| "give a size such as 512KiB, 100MiB or 1GiB".into())
 }

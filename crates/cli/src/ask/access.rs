@@ -9,6 +9,7 @@ use dui_client::{NewInvitation, NewToken};
 use dui_trust::join_token::JoinToken;
 
 use super::client::client;
+use super::status::size;
 use crate::args::{Ask, CreateArgs, InviteArgs, InviteCommand, RevokeArgs, ShowArgs, TokenRights};
 use crate::failure::Failure;
 use crate::screen::Screen;
@@ -112,7 +113,7 @@ pub(crate) async fn create_token(args: CreateArgs) -> Result<(), Failure> {
         service,
     } = args.rights;
     (new.name, new.role, new.ttl) = (name, role.as_str().into(), args.ttl.map(written));
-    (new.prefixes, new.services) = (prefix, service);
+    (new.prefixes, new.services, new.quota_bytes) = (prefix, service, args.quota);
     if let Some(path) = &args.out {
         // The secret comes only once, so the file must be known to work.
         create(path, "").map_err(Failure::failed)?;
@@ -178,6 +179,7 @@ pub(crate) async fn tokens(args: ShowArgs) -> Result<(), Failure> {
         let prefixes = it.prefixes.iter().map(|it| format!("prefix {it}"));
         let limits: Vec<_> = prefixes
             .chain(it.services.iter().map(|it| format!("service {it}")))
+            .chain(it.quota_bytes.map(|it| format!("quota {}", size(it))))
             .collect();
         let end = it
             .expires_at

@@ -261,7 +261,7 @@ fn disk(disk: Option<&DiskUse>) -> Cell {
 }
 
 /// A number of bytes in a short form, such as `12 bytes`, `3.4 KiB` or `256.0 MiB`.
-fn size(bytes: u64) -> String {
+pub(super) fn size(bytes: u64) -> String {
     const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];
     if bytes < 1_024 {
         return format!("{bytes} bytes");

@@ -28,4 +28,4 @@ pub(crate) use load::load;
 pub(crate) use load::{Flags, Loaded, Way, load_for};
 pub(crate) use print::{print, print_location};
 pub(crate) use table::Settings;
-pub(crate) use value::LogFormat;
+pub(crate) use value::{LogFormat, bytes_in};

@@ -143,7 +143,7 @@ impl Value for Size {
 }
 
 /// Reads a number of bytes, with or without a unit.
-pub(super) fn bytes_in(text: &str) -> Option<u64> {
+pub(crate) fn bytes_in(text: &str) -> Option<u64> {
     let units = [("KiB", 10), ("MiB", 20), ("GiB", 30), ("TiB", 40), ("", 0)];
     units.into_iter().find_map(|(unit, bits)| {
         let number = text.strip_suffix(unit)?.trim_end();

@@ -37,6 +37,7 @@ pub struct Rights {
     level: Level,
     read: KeySet,
     write: KeySet,
+    quota_bytes: Option<u64>,
 }
 
 #[derive(Message)]
@@ -49,6 +50,8 @@ struct Sent {
     write: Vec<Span>,
     #[prost(bool, tag = "4")]
     has_all_keys: bool,
+    #[prost(uint64, optional, tag = "5")]
+    quota_bytes: Option<u64>,
 }
 
 impl From<Level> for Rights {
@@ -64,6 +67,7 @@ impl Rights {
         level: Level::Admin,
         read: KeySet::ALL,
         write: KeySet::ALL,
+        quota_bytes: None,
     };
 
     /// A set that `level` does not allow stays empty. A backup has all keys, so a limited client
@@ -83,7 +87,23 @@ impl Rights {
             },
             read: from(Level::Read, read),
             write: from(Level::Write, write),
+            quota_bytes: None,
         }
+    }
+
+    /// Limits the size of the consistent entries that the client may write.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_quota(self, quota_bytes: Option<u64>) -> Self {
+        Self {
+            quota_bytes,
+            ..self
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn quota_bytes(&self) -> Option<u64> {
+        self.quota_bytes
     }
 
     /// The level.
@@ -123,6 +143,7 @@ impl Rights {
             level: self.level.min(other.level),
             read: self.read.within(&other.read),
             write: self.write.within(&other.write),
+            quota_bytes: self.quota_bytes.into_iter().chain(other.quota_bytes).min(),
         }
     }
 
@@ -141,6 +162,7 @@ impl Rights {
             read: spans(&self.read),
             write: spans(&self.write),
             has_all_keys,
+            quota_bytes: self.quota_bytes,
         };
         sent.encode_to_vec()
     }
@@ -154,7 +176,8 @@ impl Rights {
                 sent.level(),
                 sent.read.into_iter().collect(),
                 sent.write.into_iter().collect(),
-            ),
+            )
+            .with_quota(sent.quota_bytes),
         }
     }
 }

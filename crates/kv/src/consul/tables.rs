@@ -41,7 +41,7 @@ pub(crate) struct Tables {
     /// By key.
     pub(crate) notes: Sequence<Arc<Note>>,
     /// The notes with a session, by session and key.
-    held: Sequence<Arc<Note>>,
+    pub(crate) held: Sequence<Arc<Note>>,
     /// By lease.
     pub(crate) sessions: Sequence<Arc<Session>>,
     /// By key.

@@ -30,6 +30,19 @@ impl Sequence<Record> {
         self.root.total(places, Measure::Bytes)
     }
 
+    /// The record that has the byte at `offset`, if all were laid end to end.
+    pub(crate) fn at_byte(&self, offset: u64) -> Option<&Record> {
+        let (mut first, mut end) = (0, self.len);
+        while end - first > 1 {
+            let middle = first.midpoint(end);
+            match self.bytes(0..middle) <= offset {
+                true => first = middle,
+                false => end = middle,
+            }
+        }
+        self.get(first)
+    }
+
     /// 0 if the range is empty.
     pub(crate) fn newest_revision(&self, places: Range<usize>) -> i64 {
         self.root.total(places, Measure::Revision).cast_signed()

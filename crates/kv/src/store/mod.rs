@@ -12,8 +12,10 @@ mod consul;
 mod cost;
 mod due;
 mod permit;
+pub mod shares;
 mod sizes;
 mod snapshot;
+pub mod usage;
 
 use std::sync::Arc;
 

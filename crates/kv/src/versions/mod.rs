@@ -95,6 +95,19 @@ impl Versions {
         self.old_bytes
     }
 
+    /// Size of the old versions and deletions of `keys`.
+    pub(crate) fn old_bytes_of(&self, keys: Keys<'_>) -> u64 {
+        self.older.bytes(read::places(&self.older, keys))
+    }
+
+    pub(crate) fn current(&self) -> &Sequence<Record> {
+        &self.current
+    }
+
+    pub(crate) fn all_leased(&self) -> &Sequence<Record> {
+        &self.leased
+    }
+
     /// The newest version of a key.
     pub(crate) fn get(&self, key: &[u8]) -> Option<&Record> {
         let (place, exists) = self.find(key);

@@ -11,6 +11,7 @@ mod once;
 mod roster;
 mod rules;
 mod sessions;
+mod shares;
 mod steps;
 mod watches;
 

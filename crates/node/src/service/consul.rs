@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use dui_kv::consul::{Listing, Outcome, Pages, Request, Verb};
+use dui_kv::shares::check_session;
 use dui_kv::{AuthError, Change, KeySet, Keys, Level, RangeRequest, Span, Store};
 use prost::{Message, Oneof};
 use tokio::time::timeout;
@@ -153,7 +154,7 @@ impl Call for Txn {
         let permit = |store: &Store, change: &mut Change| {
             store.check_consul(&request, service.limits())?;
             let granted = service.permit(store, |it| store.permits_consul(it, &request))?;
-            let owner = Owner::of(&granted, service.identity());
+            let owner = Owner::of(&granted, service);
             let mut locks = request.ops.iter().filter(|it| it.verb() == Verb::Lock);
             if !granted.rights.writable().is_all()
                 && locks.any(|it| owner.is_foreign(store, it.session))
@@ -161,10 +162,11 @@ impl Call for Txn {
                 return Err(AuthError::Forbidden.into());
             }
             if let Some(session) = &mut request.session {
+                check_session(store, |id| owner.has(id))?;
                 session.lease = owner.new_lease(store)?;
                 *change = request.to_change();
             }
-            Ok(())
+            service.claim_share(store, &granted, change)
         };
         Outcome::of(
             service
@@ -245,11 +247,10 @@ impl Call for Read {
             }
             Subject::Session(lease) => self.sessions(store, vec![lease]),
             Subject::Sessions(node) => {
-                let identity = service.identity().clone();
+                let owner = Owner::of(&granted, service);
                 service
                     .visiting(usize::MAX, move || {
-                        let (owner, keys) =
-                            (Owner::of(&granted, &identity), granted.rights.readable());
+                        let keys = granted.rights.readable();
                         let is_shown = |id| {
                             keys.is_all()
                                 || store.is_lease_within(id, keys) && !owner.is_foreign(&store, id)

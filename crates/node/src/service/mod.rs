@@ -35,6 +35,7 @@ mod rights;
 #[doc(hidden)]
 pub mod roster;
 mod route;
+mod share;
 mod state;
 mod watch;
 

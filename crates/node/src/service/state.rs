@@ -16,6 +16,7 @@ use super::watch::feed::Feeds;
 use super::watch::sources::Sources;
 use super::watch::taps::Taps;
 use super::watch::turns::Turns;
+use crate::limits::shares::Shares;
 use crate::managers::ManagersState;
 use crate::rpc::RpcClient;
 
@@ -36,6 +37,8 @@ pub(crate) struct State {
     pub(super) rules: Rules,
     pub(super) spread: Spread,
     pub(super) passwords: Passwords,
+    /// What the writes in progress add to the store.
+    pub(super) pending_bytes: Mutex<Shares>,
     /// The runtime of the node. That of a caller may shut down before the node stops.
     pub(super) runtime: Handle,
 }
@@ -60,6 +63,7 @@ impl State {
             rules: Rules::default(),
             spread: Spread::default(),
             passwords: Passwords::new(),
+            pending_bytes: Mutex::default(),
             runtime: Handle::current(),
         })
     }

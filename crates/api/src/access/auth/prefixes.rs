@@ -1,6 +1,7 @@
 //! Prefixes: the keys and the services to which a line of the token file is limited.
 //!
 //! They follow the hash, each as ` prefix=TEXT` or ` service=NAME`. Spaces, `#`, `%` and `:` are percent-encoded.
+//! A line with prefixes can also have ` quota=BYTES`. An older release refuses such a line.
 
 use std::fmt;
 
@@ -11,6 +12,7 @@ const PREFIXES_MAX: usize = 64;
 const PREFIX_BYTES_MAX: usize = 256;
 const PREFIX: &str = "prefix=";
 const SERVICE: &str = "service=";
+const QUOTA: &str = "quota=";
 const ENCODED: &AsciiSet = &CONTROLS.add(b' ').add(b'#').add(b'%').add(b':');
 
 /// The limits of a line. Without any, the line is for all keys and all services.
@@ -19,6 +21,7 @@ pub(super) struct Prefixes {
     pub(super) keys: Vec<Vec<u8>>,
     /// In lower case.
     pub(super) services: Vec<String>,
+    pub(super) quota_bytes: Option<u64>,
 }
 
 /// The prefixes of a token are not valid.
@@ -38,7 +41,11 @@ impl Prefixes {
         let are_valid = keys.len() + services.len() <= PREFIXES_MAX
             && lengths.all(|length| (1..=PREFIX_BYTES_MAX).contains(&length));
         are_valid
-            .then_some(Self { keys, services })
+            .then_some(Self {
+                keys,
+                services,
+                quota_bytes: None,
+            })
             .ok_or(BadPrefixes)
     }
 
@@ -52,16 +59,29 @@ impl Prefixes {
     }
 
     fn parse(words: &str) -> Result<Self, BadPrefixes> {
-        let (mut keys, mut services) = (Vec::new(), Vec::new());
+        let (mut keys, mut services, mut quota) = (Vec::new(), Vec::new(), None);
         for word in words.split_whitespace() {
             let decoded = |start| word.strip_prefix(start).map(percent_decode_str);
             match (decoded(PREFIX), decoded(SERVICE)) {
                 (Some(key), _) => keys.push(key.collect()),
                 (_, Some(name)) => services.push(name.decode_utf8_lossy().into()),
+                _ if let Some(Ok(bytes)) = word.strip_prefix(QUOTA).map(str::parse) => {
+                    quota = Some(bytes)
+                }
                 _ => return Err(BadPrefixes),
             }
         }
-        Self::new(keys, services)
+        Self::new(keys, services)?.with_quota(quota)
+    }
+
+    pub(super) fn with_quota(self, quota_bytes: Option<u64>) -> Result<Self, BadPrefixes> {
+        let is_valid = quota_bytes.is_none_or(|bytes| bytes > 0 && !self.keys.is_empty());
+        is_valid
+            .then_some(Self {
+                quota_bytes,
+                ..self
+            })
+            .ok_or(BadPrefixes)
     }
 
     /// Whether the comment of `line` begins in a limit. The rest would allow more than was meant.
@@ -81,20 +101,24 @@ impl Prefixes {
         match self.keys.is_empty() {
             true if self.services.is_empty() => level.into(),
             true => Rights::new(Level::Read, keys.clone(), keys),
-            false => Rights::new(level, keys.clone(), keys),
+            false => Rights::new(level, keys.clone(), keys).with_quota(self.quota_bytes),
         }
     }
 }
 
 fn is_limit(text: &str) -> bool {
-    text.starts_with(PREFIX) || text.starts_with(SERVICE)
+    [PREFIX, SERVICE, QUOTA]
+        .iter()
+        .any(|it| text.starts_with(it))
 }
 
 impl fmt::Display for Prefixes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let keys = self.keys.iter().map(|it| (PREFIX, &it[..]));
         let mut all = keys.chain(self.services.iter().map(|it| (SERVICE, it.as_bytes())));
-        all.try_for_each(|(start, text)| write!(f, " {start}{}", percent_encode(text, ENCODED)))
+        all.try_for_each(|(start, text)| write!(f, " {start}{}", percent_encode(text, ENCODED)))?;
+        self.quota_bytes
+            .map_or(Ok(()), |bytes| write!(f, " {QUOTA}{bytes}"))
     }
 }
 

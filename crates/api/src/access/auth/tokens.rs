@@ -308,6 +308,14 @@ impl Token {
         self.limited(Prefixes::new(keys, names)?)
     }
 
+    /// Call this after the prefixes are set. `None` unless the token may write some.
+    pub(crate) fn with_quota(self, bytes: Option<u64>) -> Option<Self> {
+        let prefixes = self.prefixes.clone().with_quota(bytes).ok()?;
+        self.limited(prefixes)
+            .ok()
+            .filter(|it| bytes.is_none() || it.role == Role::Write)
+    }
+
     /// The services that the token reaches apart from its keys, in lower case.
     pub(crate) fn services(&self) -> &[String] {
         &self.prefixes.services

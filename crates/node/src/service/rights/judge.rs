@@ -139,7 +139,7 @@ impl Service {
     /// The id for a lease that this leader grants to the caller.
     pub(in crate::service) fn new_lease(&self) -> Result<i64, Error> {
         let store = self.copy()?;
-        Owner::of(&self.judge(store.auth())?, self.identity()).new_lease(&store)
+        Owner::of(&self.judge(store.auth())?, self).new_lease(&store)
     }
 
     /// Writes on this leader, if the caller may.
@@ -149,7 +149,7 @@ impl Service {
     ) -> Result<Response, Error> {
         let permit = |store: &Store, change: &mut Change| {
             let granted = self.permit(store, |rights| store.permits(rights, change))?;
-            let owner = || Owner::of(&granted, self.identity());
+            let owner = || Owner::of(&granted, self);
             if !granted.rights.writable().is_all() {
                 owner().check(store, &granted.rights, change)?;
             }
@@ -164,7 +164,7 @@ impl Service {
                 _ if change.is_adoption() => self.audit_forwarded("adopt", &granted, "allowed"),
                 _ => {}
             }
-            Ok(())
+            self.claim_share(store, &granted, change)
         };
         self.replica()
             .write_for(self.writer(), change, permit)

@@ -1,0 +1,63 @@
+//! Share: keeps each client within [its share](dui_kv::shares) of the store.
+
+use std::sync::Mutex;
+
+use dui_kv::shares::{Claimant, Exceeded, check};
+use dui_kv::{Change, Level, Store};
+
+use super::access::Service;
+use super::error::{Error, Limit};
+use super::rights::identity::Granted;
+use super::rights::owner::{Owner, is_marked};
+use crate::limits::shares::{Consumer, Shares};
+use crate::managers::lock;
+
+/// The bytes of a write that the store does not show yet.
+pub(super) struct Pending<'a>(&'a Mutex<Shares>, Consumer, usize);
+
+impl Service {
+    pub(super) fn claim_share(
+        &self,
+        store: &Store,
+        granted: &Granted,
+        change: &Change,
+    ) -> Result<Option<Pending<'_>>, Error> {
+        // An administrator can fill the store, and then gets etcd's alarm.
+        if granted.rights.level() == Level::Admin {
+            return Ok(None);
+        }
+        let (caller, owner) = (self.caller(), Owner::of(granted, self));
+        let mut pending = lock(&self.state().pending_bytes);
+        let who = Claimant {
+            rights: &granted.rights,
+            pending_bytes: (pending.of(Some(&caller)) as u64, pending.used() as u64),
+            compacts: self.replica().compacts(),
+            // Leases whose ids their clients have chosen count as those of one owner.
+            is_same_owner: &|used, other| match is_marked(used) {
+                true => other == used || owner.has(other),
+                false => !is_marked(other),
+            },
+        };
+        let bytes = check(store, change, &who)? as usize;
+        pending.take_anyway(Some(&caller), bytes);
+        Ok((bytes > 0).then(|| Pending(&self.state().pending_bytes, caller, bytes)))
+    }
+}
+
+impl Drop for Pending<'_> {
+    fn drop(&mut self) {
+        lock(self.0).give_back(Some(&self.1), self.2);
+    }
+}
+
+#[doc(hidden)]
+impl From<Exceeded> for Error {
+    fn from(exceeded: Exceeded) -> Self {
+        let limit = match exceeded {
+            Exceeded::Quota { .. } => Limit::Quota,
+            Exceeded::Store { .. } => Limit::Store,
+            Exceeded::Sessions { .. } => Limit::Sessions,
+        };
+        Self::Limited(limit, exceeded.to_string())
+    }
+}
