@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use dui_client::Code;
 use dui_etcd::{ClientPort, Etcd, Handled, Login};
+use dui_node::service::incident::Incident;
 use dui_node::service::{Doorkeeper, Granted, Identity, Service};
 use dui_node::{Budget, Consumer, Full, Handle, HandleError, LeaveOutcome, Shares};
 use dui_services::Services;
@@ -486,6 +487,10 @@ impl Doorkeeper for Shared {
 
     fn refused(&self, reason: &'static str, client: &Identity) {
         self.failures.note_judged(reason, client);
+    }
+
+    fn note(&self, incident: &Incident<'_>) {
+        self.failures.note_incident(incident);
     }
 }
 

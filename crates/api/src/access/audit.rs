@@ -45,7 +45,12 @@ pub(crate) struct Command {
     /// `unanswered` if the client has disconnected. For etcd's API, the result can also
     /// be `grpc_` or `http_`, followed by a status code.
     result: String,
+    created: Option<String>,
 }
+
+/// In the extensions of a response: what the command has made. The body that names it is not logged.
+#[derive(Clone)]
+pub(crate) struct Created(pub(crate) String);
 
 impl Command {
     /// Creates the audit record for the command in this request.
@@ -57,11 +62,16 @@ impl Command {
             address: peer(request),
             request: text.chars().take(REQUEST_CHARS_MAX).collect(),
             result: "unanswered".into(),
+            created: None,
         }
     }
 
     /// Sets the result of the command from its HTTP response, and writes the log line.
-    pub(crate) fn answered(self, response: &Response) {
+    pub(crate) fn answered(mut self, response: &Response) {
+        self.created = response
+            .extensions()
+            .get::<Created>()
+            .map(|it| it.0.clone());
         let refused = response.extensions().get::<Refusal>();
         self.ended(refused.map_or("done", |refused| refused.problem().code.as_str()));
     }
@@ -92,6 +102,7 @@ impl Drop for Command {
         tracing::info!(
             target: "dui", event = "audit", command = self.name, principal = self.client.name(),
             address = self.address.map(display), request = self.request, result = self.result,
+            created = self.created.as_deref(),
         );
     }
 }

@@ -5,7 +5,7 @@ use dui_client::Code;
 use dui_kv::{Keys, Level, Span};
 
 use crate::access::audit::Command;
-use crate::access::auth::{Principal, Role};
+use crate::access::auth::{Asked, Principal, Role};
 use crate::access::sender::{client, peer};
 use crate::app::App;
 use crate::exchange::refusal::{Refusal, short};
@@ -19,7 +19,24 @@ pub(crate) fn check_role(
 ) -> Result<Option<Command>, Refusal> {
     let client = client(request.extensions())?;
     let checked = client.check(role);
-    checked.inspect_err(|refusal| app.failures().note(refusal, peer(request)))?;
+    checked.inspect_err(|_| {
+        // The rest of a command's path can have a secret, such as a token to revoke.
+        let route = request.uri().path().splitn(4, '/');
+        let (route, rest) = (
+            Vec::from_iter(route.clone().take(3)).join("/"),
+            route.clone().nth(3),
+        );
+        let (operation, key) = (
+            short(&format!("{} {route}", request.method())),
+            rest.filter(|_| command.is_none()).map(short),
+        );
+        let asked = Asked {
+            principal: client.name(),
+            operation: Some(&operation),
+            key: key.as_deref(),
+        };
+        app.failures().note_forbidden(peer(request), asked);
+    })?;
     Ok(command.map(|name| Command::new(name, client.clone(), request)))
 }
 
@@ -58,7 +75,13 @@ fn check_keys(
         false => "\"dui rights\" shows its keys",
     };
     let detail = format!("'{name}' may not {level} {}: {remedy}", named());
-    let refusal = Refusal::new(Code::RoleTooLow, detail);
-    app.failures().note(&refusal, app.client_address());
-    Err(refusal)
+    let (Keys::One(key) | Keys::Between(key, _) | Keys::From(key)) = keys;
+    let key = short(&String::from_utf8_lossy(key));
+    let asked = Asked {
+        principal: client.name(),
+        operation: Some(level),
+        key: Some(&key),
+    };
+    app.failures().note_forbidden(app.client_address(), asked);
+    Err(Refusal::new(Code::RoleTooLow, detail))
 }

@@ -56,9 +56,13 @@ fn refusal(app: &App, client: &Principal, level: Level, what: &str) -> Refusal {
     let detail = format!(
         "'{who}' may not {level} {what}: use a token from \"dui token generate --service\""
     );
-    let refusal = Refusal::new(Code::RoleTooLow, detail);
-    app.failures().note(&refusal, app.client_address());
-    refusal
+    let asked = Asked {
+        principal: client.name(),
+        operation: Some(level),
+        key: Some(what),
+    };
+    app.failures().note_forbidden(app.client_address(), asked);
+    Refusal::new(Code::RoleTooLow, detail)
 }
 
 /// Refuses a client that may not change the instance with this id, if this node has one.

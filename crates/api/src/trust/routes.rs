@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use axum::Extension;
 use axum::extract::State;
 use dui_client::{
     ApiToken, Code, Expulsion, HostList, Invitation, InvitationList, JoinedHost, NewInvitation,
@@ -18,6 +19,7 @@ use serde::de::DeserializeOwned;
 
 use super::issuer::refusal;
 use super::system::{now, random};
+use crate::access::audit::Created;
 use crate::access::auth::{LOCAL, Role, Token};
 use crate::app::App;
 use crate::consistent::{unread, unwritten};
@@ -113,7 +115,7 @@ pub(crate) async fn tokens(State(app): State<App>) -> Result<Json<TokenList>, Re
 pub(crate) async fn create_token(
     State(app): State<App>,
     Body(body): Body,
-) -> Result<Json<ApiToken>, Refusal> {
+) -> Result<(Extension<Created>, Json<ApiToken>), Refusal> {
     let new: NewToken = parse(&body)?;
     let mut join_token = join_token(&app, Kind::Client, [0; 20]);
     join_token.secret.copy_from_slice(&entropy()?[..20]);
@@ -164,7 +166,8 @@ pub(crate) async fn create_token(
     );
     join_token.addresses = addresses(&app, &token_list).await?;
     (shown.token, shown.context) = (Some(join_token.api_token()), Some(join_token.text()));
-    Ok(Json(shown))
+    let created = Created(format!("{}:{}", shown.role, shown.name));
+    Ok((Extension(created), Json(shown)))
 }
 
 /// End a token, and its open requests.

@@ -133,6 +133,13 @@ impl Call for Txn {
         }
     }
 
+    fn subject(&self) -> (Method, &[u8]) {
+        (
+            Method::ConsulTxn,
+            self.request.ops.first().map_or(&[], |it| &it.key),
+        )
+    }
+
     fn encoded(&self) -> Vec<u8> {
         self.encode_to_vec()
     }
@@ -208,6 +215,13 @@ impl Call for Read {
 
     fn plan(&self) -> Plan {
         reading(Method::ConsulRead, self.is_stale)
+    }
+
+    fn subject(&self) -> (Method, &[u8]) {
+        match &self.subject {
+            Some(Subject::Key(key) | Subject::Tree(key)) => (Method::ConsulRead, key.as_bytes()),
+            _ => (Method::ConsulRead, &[]),
+        }
     }
 
     fn encoded(&self) -> Vec<u8> {

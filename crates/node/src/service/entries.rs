@@ -236,6 +236,10 @@ impl Call for RangeRequest {
         reading(Method::Range, self.serializable)
     }
 
+    fn subject(&self) -> (Method, &[u8]) {
+        (Method::Range, &self.key)
+    }
+
     fn encoded(&self) -> Vec<u8> {
         self.encode_to_vec()
     }
@@ -321,6 +325,10 @@ impl Call for Write {
         self.1
     }
 
+    fn subject(&self) -> (Method, &[u8]) {
+        subject_of(&self.0)
+    }
+
     fn encoded(&self) -> Vec<u8> {
         match &self.0 {
             Change::Put(it) => it.encode_to_vec(),
@@ -398,6 +406,32 @@ pub(super) fn put(key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>, lease: i64
         value: value.into(),
         lease,
         ..PutRequest::default()
+    }
+}
+
+fn subject_of(change: &Change) -> (Method, &[u8]) {
+    match change {
+        Change::Once(once) if let Some(inner) = &once.change => subject_of(inner),
+        Change::Put(it) => (Method::Put, &it.key),
+        Change::Delete(it) => (Method::Delete, &it.key),
+        Change::Txn(txn) => {
+            let mut all = txn.success.iter().chain(&txn.failure);
+            let (method, key) = match all.next().and_then(|it| it.request.as_ref()) {
+                Some(Operation::Put(it)) => (Method::Put, &*it.key),
+                Some(Operation::Delete(it)) => (Method::Delete, &*it.key),
+                Some(Operation::Range(it)) => (Method::Range, &*it.key),
+                _ => (Method::Txn, &[][..]),
+            };
+            // Our own API sends a put as a transaction.
+            match (txn.compare.first(), all.next()) {
+                (None, None) => (method, key),
+                (compare, _) => (Method::Txn, compare.map_or(key, |it| &it.key)),
+            }
+        }
+        Change::Grant(_) => (Method::Grant, &[]),
+        Change::Revoke(_) => (Method::Revoke, &[]),
+        Change::Compact(_) => (Method::Compact, &[]),
+        _ => (Method::Alarm, &[]),
     }
 }
 

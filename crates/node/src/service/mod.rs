@@ -24,6 +24,8 @@ mod entries;
 mod error;
 mod forward;
 mod gathering;
+#[doc(hidden)]
+pub mod incident;
 mod keeper;
 mod leases;
 mod listed;

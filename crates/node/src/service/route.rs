@@ -25,6 +25,7 @@ use super::forward::link::WINDOW_BYTES;
 use super::forward::links::{FORMER_LEADER_MAX, Path};
 use super::forward::method::{Class, Method};
 use super::forward::older::OlderCall;
+use super::incident::{Subject, Timed, brief};
 use super::reply::Output;
 use crate::consistent::Place;
 
@@ -42,6 +43,11 @@ pub(super) trait Call: Clone + Send + Sync {
     type Output: Output;
 
     fn plan(&self) -> Plan;
+
+    /// What the log says about the request.
+    fn subject(&self) -> Subject<'_> {
+        (self.plan().0, &[])
+    }
 
     /// The request as another node gets it.
     fn encoded(&self) -> Vec<u8>;
@@ -88,6 +94,7 @@ impl Service {
     pub(super) async fn call<C: Call>(&self, call: C) -> Result<C::Output, Error> {
         let plan @ Plan(method, needs, effect) = call.plan();
         let began = Instant::now();
+        let _timed = Timed(self, &call, began);
         let search = self.timeout.min(TIME_MAX);
         let mut tries = Tries::new(effect, began + search);
         let mut is_here = needs != Needs::Leader;
@@ -121,10 +128,12 @@ impl Service {
                         older = node;
                         continue;
                     }
-                    match is_judged_here && error.denial().is_some() {
+                    let is_refusal =
+                        error.denial().is_some() || matches!(error, Error::Limited(..));
+                    match is_judged_here && is_refusal {
                         true if needs == Needs::Copy && self.may_lack_user() => Error::NotLeader,
                         true => {
-                            self.report_unless(call.is_question(), &error);
+                            self.report_unless(call.is_question(), call.subject(), &error);
                             error
                         }
                         false => error,
@@ -151,14 +160,15 @@ impl Service {
         if call.plan().1 != Needs::Copy {
             self.leader(Instant::now() + ELECTION_MAX).await?;
         }
-        let is_question = call.is_question();
+        let (is_question, (method, key)) = (call.is_question(), call.subject());
+        let key = brief(key).to_vec();
         let answer = call.run(self).await;
-        answer.inspect_err(|error| self.report_unless(is_question, error))
+        answer.inspect_err(|error| self.report_unless(is_question, (method, &key), error))
     }
 
-    fn report_unless(&self, is_question: bool, error: &Error) {
+    fn report_unless(&self, is_question: bool, subject: Subject<'_>, error: &Error) {
         if !is_question {
-            self.report(error);
+            self.report(subject, error);
         }
     }
 

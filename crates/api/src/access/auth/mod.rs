@@ -12,7 +12,7 @@ mod role;
 mod tokens;
 
 pub(crate) use dui_trust::join_token::TOKEN_START;
-pub(crate) use failures::Failures;
+pub(crate) use failures::{Asked, Failures};
 pub(crate) use policy::{Policy, Principal, User};
 pub use prefixes::BadPrefixes;
 pub use role::{Role, UnknownRole};

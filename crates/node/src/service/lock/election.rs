@@ -117,6 +117,10 @@ impl Call for Campaign {
         Plan(Method::Campaign, Needs::Leader, Effect::Writes)
     }
 
+    fn subject(&self) -> (Method, &[u8]) {
+        (Method::Campaign, &self.name)
+    }
+
     fn encoded(&self) -> Vec<u8> {
         self.encode_to_vec()
     }
@@ -137,6 +141,10 @@ impl Call for LeaderOf {
 
     fn plan(&self) -> Plan {
         Plan(Method::Leader, Needs::Leader, Effect::Reads)
+    }
+
+    fn subject(&self) -> (Method, &[u8]) {
+        (Method::Leader, &self.name)
     }
 
     fn encoded(&self) -> Vec<u8> {

@@ -72,6 +72,10 @@ impl Call for Wanted {
         Plan(Method::Wait, Needs::Leader, Effect::Idempotent)
     }
 
+    fn subject(&self) -> (Method, &[u8]) {
+        (Method::Wait, &self.name)
+    }
+
     fn encoded(&self) -> Vec<u8> {
         self.encode_to_vec()
     }

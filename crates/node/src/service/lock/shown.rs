@@ -125,6 +125,10 @@ impl Call for Looked {
         Plan(Method::Look, Needs::Leader, Effect::Reads)
     }
 
+    fn subject(&self) -> (Method, &[u8]) {
+        (Method::Look, &self.name)
+    }
+
     fn encoded(&self) -> Vec<u8> {
         self.encode_to_vec()
     }

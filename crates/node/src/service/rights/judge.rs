@@ -171,15 +171,6 @@ impl Service {
             .await
     }
 
-    /// Counts and logs `error`, if it refuses the caller.
-    pub(in crate::service) fn report(&self, error: &Error) {
-        if let Some(reason) = error.denial()
-            && let Some(doorkeeper) = self.state().rules.doorkeeper()
-        {
-            doorkeeper.refused(reason, self.identity());
-        }
-    }
-
     /// The API logs the commands of its own clients, so this logs only those of other nodes.
     pub(super) fn audit_forwarded(&self, command: &str, granted: &Granted, result: &str) {
         if self.identity().via().is_some() {

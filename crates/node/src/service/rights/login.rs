@@ -48,7 +48,7 @@ impl Service {
             // After "not enabled", etcd's clients go on without a token, which this node refuses.
             Err(Error::Unsupported(_) | Error::Denied(AuthError::NotEnabled)) if demands_tokens => {
                 let error = AuthError::WrongPassword.into();
-                self.report(&error);
+                self.report((Method::Login, &[]), &error);
                 Err(error)
             }
             Err(Error::Unsupported(_)) => Err(AuthError::NotEnabled.into()),

@@ -5,6 +5,7 @@ use std::sync::{Arc, PoisonError, RwLock, Weak};
 use dui_kv::Level;
 
 use super::identity::{Granted, Identity};
+use crate::service::incident::{Cause, Incident};
 
 /// The API of this node: it has the token file, and it reports refusals.
 pub trait Doorkeeper: Send + Sync {
@@ -16,6 +17,13 @@ pub trait Doorkeeper: Send + Sync {
 
     /// Counts and logs a refusal. `reason` is an error code of the API.
     fn refused(&self, reason: &'static str, client: &Identity);
+
+    #[doc(hidden)]
+    fn note(&self, incident: &Incident<'_>) {
+        if let Cause::Denied(reason) = incident.cause {
+            self.refused(reason, incident.client);
+        }
+    }
 }
 
 #[derive(Default)]

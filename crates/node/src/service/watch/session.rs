@@ -303,7 +303,7 @@ impl Session<'_> {
             if let Err(error @ Error::Denied(why)) =
                 self.service.permit_read(&store, keys_of(create))
             {
-                self.service.report(&error);
+                self.service.report((Method::Watch, &create.key), &error);
                 return Ok(vec![Answer::refused(reason_for(why), store.revision())]);
             }
         }
