@@ -26,6 +26,7 @@ MARKUP = '<img src=x onerror="window.pwned=1"><b>bold</b>'
 VIEWS = {
     "overview": "Tolerates 1 failure",
     "members": "zone=a",
+    "top": "shop/",
     "services": "1 critical",
     "services?name=db": "db-5433",
     "entries/consistent?key=shop/settings": '"currency": "USD"',

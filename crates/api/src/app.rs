@@ -489,6 +489,20 @@ impl Doorkeeper for Shared {
         self.failures.note_judged(reason, client);
     }
 
+    fn tokens(&self) -> Vec<Granted> {
+        match &*self.policy.borrow() {
+            Policy::Tokens(tokens) | Policy::Optional { tokens, .. } => tokens.granted(),
+            Policy::OwnHost | Policy::Everybody | Policy::Nobody => Vec::new(),
+        }
+    }
+
+    fn streams(&self) -> Vec<(Option<Consumer>, usize)> {
+        self.watchers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .each()
+    }
+
     fn note(&self, incident: &Incident<'_>) {
         self.failures.note_incident(incident);
     }

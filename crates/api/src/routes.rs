@@ -24,7 +24,7 @@ use crate::consul::{agent, catalog, checks, store};
 use crate::control::recover::BACKUP_BYTES_MAX;
 use crate::control::{
     cluster, doctor, endpoints, events, health, keys, leader, managers, members, recover, rights,
-    status, timeline, views,
+    status, timeline, top, views,
 };
 use crate::etcd::Call;
 use crate::exchange::answer::Json;
@@ -121,6 +121,7 @@ routes! {
         post "/v1/leave" Admin("leave") members::leave;
         get "/v1/endpoints" Read endpoints::endpoints, direct;
         get "/v1/timeline" Read timeline::timeline;
+        get "/v1/top" Read top::top, direct;
         get "/v1/discovery" Read members::discovery;
         post "/v1/doctor" Admin("doctor") doctor::doctor;
         get "/v1/keys" Read keys::keys, direct;
@@ -491,6 +492,7 @@ mod tests {
         ("get", "/v1/tokens", Some("admin")),
         ("post", "/v1/tokens", Some("admin")),
         ("delete", "/v1/tokens/{name}", Some("admin")),
+        ("get", "/v1/top", Some("read")),
         ("get", "/v1/views", Some("read")),
         ("get", "/v1/watch", Some("read")),
     ];

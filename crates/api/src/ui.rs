@@ -34,7 +34,8 @@ const FILES: &[(&str, &str)] = files! {
     "views/access.js" "views/chart.js" "views/editor.js" "views/entries.js" "views/entry.js"
     "views/events.js" "views/issuing.js"
     "views/locks.js" "views/login.js" "views/map.js" "views/members.js" "views/overview.js"
-    "views/removal.js" "views/services.js" "views/timeline.js" "views/tree.js" "views/value.js"
+    "views/removal.js" "views/services.js" "views/timeline.js" "views/top.js" "views/tree.js"
+    "views/value.js"
 };
 
 pub(crate) fn routes<S: Clone + Send + Sync + 'static>() -> Router<S> {

@@ -17,6 +17,7 @@ import {logOut, login} from "./views/login.js";
 import {members} from "./views/members.js";
 import {overview} from "./views/overview.js";
 import {services} from "./views/services.js";
+import {top} from "./views/top.js";
 
 const THEME = "dui-theme";
 
@@ -29,6 +30,7 @@ const VIEWS = [
   {name: "locks", title: "Locks", show: locks, icon: "M4 9h12v8h-12zM7 9v-3a3 3 0 0 1 6 0v3M10 12v2"},
   {name: "events", title: "Events", show: events, icon: "M11 2l-7 9h5l-1 7 8-10h-5z"},
   {name: "access", title: "Access", show: access, icon: "M9 11a3.5 3.5 0 1 0-5 5 3.5 3.5 0 0 0 5-5l8-8M14 6l3 3"},
+  {name: "top", title: "Top", show: top, icon: "M3 5h14M3 10h9M3 15h4"},
 ];
 
 function page() {

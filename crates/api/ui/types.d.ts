@@ -86,6 +86,25 @@ interface Moment {
   detail: string;
 }
 
+interface ClientUse {
+  kind: string;
+  name: string;
+  requests: number;
+  bytes: number;
+  cost_ms: number;
+  refusals: number;
+  watches: number;
+  leases: number;
+  stored_bytes: number | null;
+  quota_bytes: number | null;
+}
+
+interface PrefixUse {
+  prefix: string;
+  keys: number;
+  bytes: number;
+}
+
 interface UserEvent {
   version: string;
   at: string;

@@ -54,7 +54,7 @@ pub(crate) use entries::{
 };
 pub(crate) use keys::{KeysArgs, KeysCommand};
 pub(crate) use locks::{ElectArgs, HoldArgs, LockArgs, LocksArgs};
-pub(crate) use lookups::{EndpointsArgs, TimelineArgs};
+pub(crate) use lookups::{EndpointsArgs, TimelineArgs, TopArgs};
 pub(crate) use members::{Format, MembersArgs};
 pub(crate) use migrate::{EtcdArgs, MigrateArgs, MigrateCommand};
 pub(crate) use query::QueryArgs;
@@ -151,6 +151,8 @@ pub(crate) enum Command {
     ///
     /// Each node keeps the last 512 changes that it has seen since its start.
     Timeline(TimelineArgs),
+    /// Shows the busiest clients and the largest prefixes, live on a terminal.
+    Top(TopArgs),
     /// Lists the URLs at which clients reach the members.
     ///
     /// A member that does not answer within 2 s is left out.

@@ -106,6 +106,7 @@ async fn dispatch(command: Command) -> Result<u8, Failure> {
         Command::Managers(args) => ask::managers(args).await,
         Command::Why(args) => ask::why(args).await,
         Command::Timeline(args) => ask::timeline(args).await,
+        Command::Top(args) => ask::top(args).await,
         Command::Endpoints(args) => ask::endpoints(args).await,
         Command::Watch(args) => {
             // With --exec, do not exit when stdout is closed. In this mode, the watch itself prints

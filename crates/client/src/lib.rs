@@ -63,6 +63,7 @@ mod status;
 mod subject;
 mod time;
 mod timeline;
+mod top;
 #[cfg(feature = "tls")]
 mod trust;
 mod txn;
@@ -133,6 +134,7 @@ pub use status::{DiskUse, MemberCounts, NodeStatus, SharedUse};
 pub use subject::{common_name, last_common_name};
 pub use time::{parse_duration, rfc3339};
 pub use timeline::{Timeline, TimelineEvent};
+pub use top::{ClientUse, PrefixUse, Top};
 pub use txn::{Compare, Comparison, Txn, TxnOperation, TxnOperationResult, TxnResult};
 pub use update::Update;
 pub use user_event::{EventList, UserEvent};

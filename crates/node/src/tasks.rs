@@ -14,6 +14,7 @@ use crate::{health, managers, service};
 pub(crate) fn start(node: &Handle, me: NodeId, rpc: &RpcServer, needs: Option<Needs>) {
     let (options, node) = (&node.kit.options, || node.clone());
     spawn(service::serve(node().service(), rpc.links()));
+    spawn(service::top::answer(node()));
     spawn(health::watch(node()));
     spawn(managers::follow_leader(node()));
     if let Some(needs) = needs {

@@ -16,7 +16,7 @@ use axum::response::IntoResponse;
 use dui_client::{Code, Health, HealthCondition, HealthReport, Problem, StoreUse};
 use dui_node::health::Condition;
 
-use crate::access::auth::Principal;
+use crate::access::auth::{Principal, Role};
 use crate::access::guard::check_metrics;
 use crate::app::App;
 use crate::exchange::answer::Json;
@@ -74,7 +74,9 @@ pub(crate) async fn started() -> Json<Health> {
     )
 )]
 pub(crate) async fn ready(State(app): State<App>) -> Answer {
-    let health = ask_within(LIVE_TIMEOUT, app.handle().health()).await?;
+    let health = ask_within(LIVE_TIMEOUT, app.handle().health())
+        .await?
+        .anonymous();
     if health.ready {
         return Ok(ok());
     }
@@ -96,6 +98,11 @@ pub(crate) async fn report(
     client: Principal,
 ) -> Result<Json<HealthReport>, Refusal> {
     let health = ask(app.handle().cluster_health()).await?;
+    let health = if client.role() == Role::Admin {
+        health
+    } else {
+        health.anonymous()
+    };
     let mut report = HealthReport::default();
     report.ready = health.ready;
     report.conditions = health.conditions.into_iter().map(condition).collect();
@@ -174,6 +181,7 @@ pub(crate) async fn scrape(State(app): State<App>) -> Result<impl IntoResponse, 
         process: metrics::Process::read(),
         etcd: metrics::EtcdFacts::of(handle, app.handled()).await,
         backups: app.backups(),
+        gauges: app.handle().gauges(),
         instances: app
             .services()
             .ok()

@@ -16,4 +16,5 @@ pub(crate) mod resolve;
 pub(crate) mod rights;
 pub(crate) mod status;
 pub(crate) mod timeline;
+pub(crate) mod top;
 pub(crate) mod views;

@@ -65,7 +65,7 @@ fn ranges(keys: &KeySet) -> Vec<KeyRange> {
     keys.spans().iter().map(range).collect()
 }
 
-fn text(key: &[u8]) -> String {
+pub(super) fn text(key: &[u8]) -> String {
     let mut text = String::new();
     let escape = |text: &mut String, bytes: &[u8]| {
         // Writing to a string cannot fail.

@@ -5,6 +5,7 @@
 
 mod deprecated;
 mod etcd;
+mod gauges;
 mod instances;
 mod page;
 mod process;
@@ -13,6 +14,7 @@ use dui_node::core::{
     Counters, Histogram, MemberState, SelfInfo, SharedInfo, StateCounts, Unsigned,
 };
 use dui_node::health::{CONDITIONS, Health};
+use dui_node::service::top::Gauges;
 use dui_node::{Budget, GroupInfo, LeaderState, LeaderStatus};
 
 use crate::backups::Backups;
@@ -57,6 +59,7 @@ pub(crate) struct Scraped {
     pub(crate) proofs_refused: Vec<(Unsigned, u64)>,
     pub(crate) follower_reads: u64,
     pub(crate) budget: Budget,
+    pub(crate) gauges: Gauges,
     pub(crate) process: Option<Process>,
     pub(crate) etcd: EtcdFacts,
     /// `None` unless this node makes scheduled backups.
@@ -83,6 +86,7 @@ pub(crate) fn text(scraped: &Scraped) -> String {
     page.one("dui_request_bytes", "gauge", under_way, budget.used());
     let may = "Memory limit for requests and answers in progress.";
     page.one("dui_request_bytes_max", "gauge", may, budget.bytes_max());
+    page.gauges(scraped.gauges);
     page.shared(&scraped.shared);
     page.instances(&scraped.instances);
     let help = "Calls from this node to managers.";

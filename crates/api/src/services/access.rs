@@ -9,7 +9,7 @@ use dui_kv::{Level, Span};
 use dui_services::Error;
 use dui_services::catalog::Refused;
 
-use crate::access::auth::{Policy, Principal, Token};
+use crate::access::auth::{Asked, Policy, Principal, Token};
 use crate::app::App;
 use crate::exchange::refusal::{Refusal, short};
 

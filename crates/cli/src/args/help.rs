@@ -22,6 +22,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "endpoints",
             "views",
             "timeline",
+            "top",
             "why",
             "watch",
         ],
@@ -128,6 +129,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("views", &["dui views --watch"]),
     ("why", &["dui why ann"]),
     ("timeline", &["dui timeline"]),
+    ("top", &["dui top", "dui top --json"]),
     (
         "endpoints",
         &["dui endpoints", "dui endpoints --role manager"],

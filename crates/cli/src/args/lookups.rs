@@ -1,4 +1,4 @@
-//! Lookups: the arguments of `dui timeline` and `dui endpoints`.
+//! Lookups: the arguments of `dui timeline`, `dui top` and `dui endpoints`.
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
@@ -15,6 +15,15 @@ pub(crate) struct TimelineArgs {
     #[command(flatten)]
     pub(crate) times: Times,
     /// Prints JSON, in the form of the HTTP API.
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct TopArgs {
+    #[command(flatten)]
+    pub(crate) ask: Ask,
+    /// Prints JSON once, in the form of the HTTP API.
     #[arg(long)]
     pub(crate) json: bool,
 }

@@ -79,7 +79,7 @@ fn is_ready(future: impl Future) -> bool {
     pin!(future).poll(&mut context).is_ready()
 }
 
-async fn grant(replica: &Replica, id: i64) {
+async fn grant(replica: &Arc<Replica>, id: i64) {
     let grant = LeaseGrantRequest { ttl: 1, id };
     replica.write(Change::Grant(grant)).await.unwrap();
 }

@@ -7,6 +7,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+/// In a cause, this comes before the first row of `dui top`.
+pub(super) const TOP: &str = "; top: ";
+
 /// The health of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -23,6 +26,16 @@ pub struct Health {
 }
 
 impl Health {
+    /// For a reader that may not see other clients or their keys.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn anonymous(mut self) -> Self {
+        for Condition { cause, .. } in &mut self.conditions {
+            cause.truncate(cause.find(TOP).unwrap_or(cause.len()));
+        }
+        self
+    }
+
     /// The conditions that keep a node from taking its part in the managers' log.
     pub fn consensus_faults(&self) -> impl Iterator<Item = &Condition> {
         let others = [Kind::Starting, Kind::Leaving, Kind::SyncingShared];
@@ -209,6 +222,12 @@ kinds! {
         "they may still accept a revoked token: check their disks, and their links to the managers";
     ZoneHoldsQuorum = "zone_holds_quorum",
         "run managers in three zones, each with --zone. Votes move while all voters are ready";
+    SessionsNearlyFull = "sessions_nearly_full",
+        "destroy the sessions that a program has left behind, and give new ones a TTL";
+    TokenNearlyFull = "token_nearly_full",
+        "delete some of its keys, or make a token with a larger --quota; \"dui top\" shows all";
+    WritesQueued = "writes_queued",
+        "clients take turns, so only busy ones wait; \"dui top\" shows them";
 }
 
 impl Kind {

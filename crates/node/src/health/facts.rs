@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::condition::{Severity, StoreUse};
 use crate::limits::peer_port::Fill;
 use crate::managers::Copies;
+use crate::service::top::pressure::Pressure;
 
 /// What a node observes at one moment.
 #[derive(Clone, Debug, Default)]
@@ -26,6 +27,7 @@ pub(super) struct Facts {
     pub(super) kept_out_by_clock: Vec<SocketAddr>,
     pub(super) disk: Disk,
     pub(super) peer_port: Fill,
+    pub(super) pressure: Pressure,
     /// For how long the certificate of the client port stays valid. Zero if it has expired.
     pub(super) certificate_left: Option<Duration>,
     /// Why files of the node differ from what it uses.

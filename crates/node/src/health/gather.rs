@@ -14,6 +14,7 @@ use crate::clock;
 use crate::event_loop::core_handle::HandleError;
 use crate::handle::Handle;
 use crate::options::Options;
+use crate::service::top::Gauges;
 
 impl Handle {
     /// Whether this node is ready, and what is wrong with it. See [`health`](crate::health).
@@ -64,6 +65,13 @@ impl Handle {
         self.monitor.notes().not_renewed = why.map(brief);
     }
 
+    /// How much is in use of the limits that all clients share.
+    #[doc(hidden)]
+    pub fn gauges(&self) -> Gauges {
+        let waiting = self.managers.replica.writes.waiting();
+        self.monitor.notes().pressure.gauges(waiting)
+    }
+
     pub(crate) fn note_lagging(&self, names: Vec<String>) {
         self.monitor.notes().lagging = names;
     }
@@ -84,6 +92,7 @@ impl Handle {
         facts.not_renewed.clone_from(&notes.not_renewed);
         facts.lagging.clone_from(&notes.lagging);
         facts.zone.clone_from(&notes.zone);
+        facts.pressure.clone_from(&notes.pressure);
         facts.peer_port = self.monitor.peer_port.fill();
         facts.shared.write_error = writer.error();
         facts.disk = Disk {

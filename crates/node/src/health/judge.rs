@@ -8,12 +8,14 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use dui_disk::SPARE_BYTES;
+use dui_kv::consul::SESSIONS_MAX;
 
 use super::condition::Severity::{Critical, Info, Warning};
-use super::condition::{Condition, Kind, Severity, StoreUse};
+use super::condition::{Condition, Kind, Severity, StoreUse, TOP};
 use super::facts::{Facts, Log, Past, Replica, Seat, Shared};
 use crate::limits::peer_port::Fill;
 use crate::managers::Copies;
+use crate::service::top::pressure::{Pressure, in_words};
 
 /// For how long a node that was ready stays ready during an election.
 pub(super) const GRACE: Duration = Duration::from_secs(3);
@@ -48,7 +50,8 @@ pub(super) fn judge(facts: &Facts, past: &Past) -> Vec<Condition> {
     );
     found.extend(life(facts, past));
     if let Some(own) = &facts.replica {
-        found.extend(space(own));
+        found.extend(space(own, &facts.pressure));
+        found.extend(clients(&facts.pressure));
         found.extend(replica(own));
     }
     if facts.cluster.lacks_api {
@@ -173,7 +176,8 @@ fn lag(facts: &Facts, past: &Past) -> Option<Condition> {
             Kind::CatchingUp.of(Warning, cause)
         }
         Log::Stalled => {
-            Kind::WritesStalled.of(Critical, "no majority stores the records of this leader")
+            let cause = "no majority stores the records of this leader";
+            Kind::WritesStalled.of(Critical, with_busiest(cause, &facts.pressure))
         }
         Log::Unled if facts.cluster.leaderless.is_none() => {
             Kind::NotFollowing.of(Critical, "this voter gets no records from the leader")
@@ -267,7 +271,7 @@ fn few_voters(facts: &Facts, past: &Past) -> Option<Condition> {
     (is_short && is_known).then(|| Kind::FewVoters.of(Warning, cause))
 }
 
-fn space(own: &Replica) -> Option<Condition> {
+fn space(own: &Replica, pressure: &Pressure) -> Option<Condition> {
     let StoreUse { bytes, quota_bytes } = own.store;
     let mut cause = format!(
         "the consistent entries use {} of {}",
@@ -277,11 +281,50 @@ fn space(own: &Replica) -> Option<Condition> {
     if quota_bytes < own.wanted_quota_bytes {
         cause += " (a voter's disk or the leader's setting lowers the quota)";
     }
+    cause.extend(pressure.largest.iter().map(|it| format!("{TOP}{it}")));
     if own.alarm {
         let cause = format!("the alarm NOSPACE refuses puts; {cause}");
         return Some(Kind::NoSpace.of(Critical, cause));
     }
     is_nearly_full((bytes, quota_bytes)).then(|| Kind::StoreNearlyFull.of(Warning, cause))
+}
+
+fn clients(pressure: &Pressure) -> Vec<Condition> {
+    let mut found = Vec::new();
+    if is_nearly_full((pressure.sessions, SESSIONS_MAX as u64)) {
+        let mut cause = format!(
+            "{} of {SESSIONS_MAX} sessions are in use",
+            pressure.sessions
+        );
+        cause.extend(
+            pressure
+                .most_sessions
+                .iter()
+                .map(|it| format!("{TOP}{}", in_words(it))),
+        );
+        found.push(Kind::SessionsNearlyFull.of(Warning, cause));
+    }
+    if let Some((name, bytes, quota)) = &pressure.fullest
+        && is_nearly_full((*bytes, *quota))
+    {
+        let cause = format!(
+            "a token uses {} % of its quota{TOP}the token {name}",
+            bytes * 100 / quota
+        );
+        found.push(Kind::TokenNearlyFull.of(Warning, cause));
+    }
+    if pressure.is_crowded {
+        let cause = "some writes wait more than a second for their turn";
+        found.push(Kind::WritesQueued.of(Info, with_busiest(cause, pressure)));
+    }
+    found
+}
+
+fn with_busiest(cause: &str, pressure: &Pressure) -> String {
+    match &pressure.busiest {
+        Some(client) => format!("{cause}{TOP}{}", in_words(client)),
+        None => cause.into(),
+    }
 }
 
 fn replica(own: &Replica) -> Vec<Condition> {
@@ -363,7 +406,7 @@ fn of_start(past: &Past) -> Severity {
     }
 }
 
-fn is_nearly_full((used, most): (u64, u64)) -> bool {
+pub(crate) fn is_nearly_full((used, most): (u64, u64)) -> bool {
     used > most - most / 5
 }
 

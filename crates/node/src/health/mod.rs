@@ -24,6 +24,7 @@ mod tests;
 mod watch;
 
 pub use condition::{CONDITIONS, Condition, Health, Severity, StoreUse};
+pub(crate) use judge::is_nearly_full;
 pub(crate) use monitor::Monitor;
 pub(crate) use survey::HealthService;
 pub(crate) use watch::watch;

@@ -12,6 +12,7 @@ use super::memory::{Change, Memory};
 use crate::clock;
 use crate::entries::Progress;
 use crate::limits::peer_port::PeerPort;
+use crate::service::top::pressure::Pressure;
 
 /// See the [module](self). No lock is held during I/O.
 #[derive(Debug)]
@@ -32,6 +33,7 @@ pub(super) struct Notes {
     pub(super) file_problems: BTreeMap<usize, String>,
     pub(super) not_renewed: Option<String>,
     pub(super) lagging: Vec<String>,
+    pub(super) pressure: Pressure,
     pub(super) zone: Option<(Severity, String)>,
     pub(super) free_bytes: Option<u64>,
     /// Since when the disk has not told its free space.

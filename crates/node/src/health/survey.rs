@@ -33,7 +33,7 @@ const CHECK_AGAIN: Duration = Duration::from_secs(2);
 /// How many managers a node asks if it does not know the voters.
 const MANAGERS_MAX: usize = 7;
 /// Conditions that many nodes report alike. One report is enough.
-const COMMON: [Kind; 8] = [
+const COMMON: [Kind; 10] = [
     Kind::TwoClusters,
     Kind::FewVoters,
     Kind::NoLeader,
@@ -42,6 +42,8 @@ const COMMON: [Kind; 8] = [
     Kind::NoSpace,
     Kind::StoreNearlyFull,
     Kind::SharedFull,
+    Kind::SessionsNearlyFull,
+    Kind::TokenNearlyFull,
 ];
 
 /// The answer, as JSON.
@@ -52,6 +54,9 @@ struct Report {
     /// Only from the leader: see [`Handle::matched`]. An older release omits it.
     #[serde(default)]
     matched: Vec<(u128, u64)>,
+    /// The whole causes, which name clients. An older node would show those in `health` to anybody.
+    #[serde(default)]
+    causes: Vec<String>,
 }
 
 impl Handle {
@@ -89,7 +94,13 @@ impl Handle {
         let mut health = self.health().await?;
         for (answer, member) in answers {
             match answer {
-                Ok(Some(report)) => merge(&mut health, report.health),
+                Ok(Some(mut report)) => {
+                    let conditions = report.health.conditions.iter_mut();
+                    conditions
+                        .zip(report.causes)
+                        .for_each(|(it, cause)| it.cause = cause);
+                    merge(&mut health, report.health);
+                }
                 Err(why) if news.is_some() => health.conditions.push(Condition {
                     node: own_name.to_string(),
                     ..unreachable(&member, is_leader(member.id), &why)
@@ -266,7 +277,12 @@ impl<S: Service> Service for HealthService<S> {
             let matched = node.matched_here();
             serde_json::to_vec(&Report {
                 leads,
-                health,
+                causes: health
+                    .conditions
+                    .iter()
+                    .map(|it| it.cause.clone())
+                    .collect(),
+                health: health.anonymous(),
                 matched,
             })
             .ok()

@@ -235,6 +235,14 @@ fn what_all_nodes_can_have_at_once_leaves_them_ready() {
     check("shared_not_stored", |it| {
         it.facts.shared.write_error = Some("full".into())
     });
+    check("sessions_nearly_full", |it| {
+        it.replica();
+        it.facts.pressure.sessions = 80_001
+    });
+    check("token_nearly_full", |it| {
+        it.replica();
+        it.facts.pressure.fullest = Some(("batch".into(), 9, 10))
+    });
     check("shared_parted", |it| it.facts.shared.parted = 1);
     check("clock_ahead", |it| {
         it.facts.shared.clock_ahead = Some(it.now)

@@ -10,6 +10,7 @@ use super::condition::Kind;
 use crate::clock;
 use crate::event_loop::core_handle::HandleError;
 use crate::handle::Handle;
+use crate::service::top::pressure::Pressure;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -34,6 +35,9 @@ async fn judge(handle: &Handle) -> Result<(), HandleError> {
     ];
     loop {
         sleep(INTERVAL).await;
+        let suspect = handle.monitor.notes().pressure.most_sessions.clone();
+        let pressure = Pressure::of(handle, suspect).await;
+        handle.monitor.notes().pressure = pressure;
         let health = handle.health().await?;
         let is_denied = handle.monitor.notes().denial.is_some();
         if is_denied || health.conditions.iter().any(|it| it.is_any(&blind)) {

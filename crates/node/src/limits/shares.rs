@@ -92,6 +92,17 @@ impl Shares {
         self.used
     }
 
+    /// How much each client uses. `None` stands for those without limits.
+    #[doc(hidden)]
+    pub fn each(&self) -> Vec<(Option<Consumer>, usize)> {
+        let rest = self.used - self.by_consumer.values().sum::<usize>();
+        let known = self
+            .by_consumer
+            .iter()
+            .map(|(client, used)| (Some(client.clone()), *used));
+        known.chain((rest > 0).then_some((None, rest))).collect()
+    }
+
     /// How much this client uses.
     pub(crate) fn of(&self, consumer: Option<&Consumer>) -> usize {
         let own = consumer.and_then(|it| self.by_consumer.get(it));

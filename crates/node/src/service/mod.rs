@@ -39,6 +39,8 @@ pub mod roster;
 mod route;
 mod share;
 mod state;
+#[doc(hidden)]
+pub mod top;
 mod watch;
 
 pub use access::Service;

@@ -12,6 +12,7 @@ use super::lock::order::Orders;
 use super::rights::passwords::Passwords;
 use super::rights::rules::Rules;
 use super::roster::spread::Spread;
+use super::top::Latest;
 use super::watch::feed::Feeds;
 use super::watch::sources::Sources;
 use super::watch::taps::Taps;
@@ -37,6 +38,7 @@ pub(crate) struct State {
     pub(super) rules: Rules,
     pub(super) spread: Spread,
     pub(super) passwords: Passwords,
+    pub(super) top: Latest,
     /// What the writes in progress add to the store.
     pub(super) pending_bytes: Mutex<Shares>,
     /// The runtime of the node. That of a caller may shut down before the node stops.
@@ -63,6 +65,7 @@ impl State {
             rules: Rules::default(),
             spread: Spread::default(),
             passwords: Passwords::new(),
+            top: Latest::default(),
             pending_bytes: Mutex::default(),
             runtime: Handle::current(),
         })

@@ -165,6 +165,10 @@ impl Tokens {
         )
     }
 
+    pub(crate) fn granted(&self) -> Vec<Granted> {
+        self.0.iter().map(|it| it.granted()).collect()
+    }
+
     pub(crate) fn has_name(&self, name: &str) -> bool {
         self.0.iter().any(|it| it.name() == name)
     }

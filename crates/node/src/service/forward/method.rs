@@ -77,6 +77,9 @@ pub enum Method {
     /// Waits until a session begins or ends.
     #[doc(hidden)]
     ConsulWait = 32,
+    /// Shows who is busy, and what is large.
+    #[doc(hidden)]
+    Top = 33,
 }
 
 /// Which leaders of older releases know a method.
@@ -116,7 +119,7 @@ impl Method {
                 Class::Store
             }
             Rights | Login | Accounts | Administer | Command | Roster | ConsulRead | ConsulTxn
-            | ConsulWait => Class::Rights,
+            | ConsulWait | Top => Class::Rights,
             Hash | Snapshot | Backup | MoveLeader => Class::Maintenance,
         }
     }

@@ -33,6 +33,7 @@ use crate::service::rights::login::Login;
 use crate::service::rights::own::Demand;
 use crate::service::roster::Ask;
 use crate::service::route::{Call, Effect};
+use crate::service::top;
 use crate::service::watch::follower::JUDGED;
 use crate::streams::Tunnel;
 
@@ -163,6 +164,7 @@ impl<'a> Request<'a> {
             Method::ConsulWait => self.call::<consul::NextSession>(decode(bytes)?),
             Method::Roster => self.call::<Ask>(decode(bytes)?),
             Method::MoveLeader => self.call::<MoveLeaderRequest>(decode(bytes)?),
+            Method::Top => self.call(top::Ask),
             Method::Watch => Box::pin(self.watch()),
         })
     }

@@ -59,7 +59,7 @@ pub struct Granted {
     /// What it may do.
     pub rights: Rights,
     /// Whether the name is that of a user. A token can have the same name.
-    pub(super) is_user: bool,
+    pub(in crate::service) is_user: bool,
 }
 
 impl Granted {

@@ -5,6 +5,7 @@ use std::sync::{Arc, PoisonError, RwLock, Weak};
 use dui_kv::Level;
 
 use super::identity::{Granted, Identity};
+use crate::limits::shares::Consumer;
 use crate::service::incident::{Cause, Incident};
 
 /// The API of this node: it has the token file, and it reports refusals.
@@ -17,6 +18,18 @@ pub trait Doorkeeper: Send + Sync {
 
     /// Counts and logs a refusal. `reason` is an error code of the API.
     fn refused(&self, reason: &'static str, client: &Identity);
+
+    /// All tokens that the node accepts.
+    #[doc(hidden)]
+    fn tokens(&self) -> Vec<Granted> {
+        Vec::new()
+    }
+
+    /// How many streams each client has open.
+    #[doc(hidden)]
+    fn streams(&self) -> Vec<(Option<Consumer>, usize)> {
+        Vec::new()
+    }
 
     #[doc(hidden)]
     fn note(&self, incident: &Incident<'_>) {
@@ -35,6 +48,10 @@ pub(crate) struct Rules {
 impl Rules {
     pub(crate) fn doorkeeper(&self) -> Option<Arc<dyn Doorkeeper>> {
         read(&self.doorkeeper)?.upgrade()
+    }
+
+    pub(crate) fn tokens(&self) -> Vec<Granted> {
+        self.doorkeeper().map(|it| it.tokens()).unwrap_or_default()
     }
 
     pub(crate) fn set_doorkeeper(&self, doorkeeper: Weak<dyn Doorkeeper>) {

@@ -60,6 +60,15 @@ impl Feeds {
         }))
     }
 
+    /// The client of each stream, and the number of its watches.
+    pub(crate) fn counts(&self) -> Vec<(Option<Consumer>, usize)> {
+        self.lock()
+            .streams
+            .as_ref()
+            .map(Streams::counts)
+            .unwrap_or_default()
+    }
+
     /// Tells all sessions to judge their clients again.
     pub(crate) fn review(&self) {
         self.0.reviews.send_replace(());

@@ -90,6 +90,13 @@ impl Streams {
         self.all.is_empty()
     }
 
+    pub(super) fn counts(&self) -> Vec<(Option<Consumer>, usize)> {
+        self.all
+            .values()
+            .map(|it| (it.consumer.clone(), it.watches.len()))
+            .collect()
+    }
+
     pub(super) fn contain(&self, stream: u64) -> bool {
         self.all.contains_key(&stream)
     }
