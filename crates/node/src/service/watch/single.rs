@@ -5,7 +5,7 @@
 
 use std::sync::Weak;
 
-use dui_kv::{RangeRequest, WatchCreateRequest};
+use dui_kv::{Header, RangeRequest, WatchCreateRequest};
 use futures_util::stream::{self, StreamExt};
 use prost::Message;
 use tokio::time::timeout;
@@ -15,8 +15,16 @@ use super::messages::Watched;
 use super::session::WatchReply;
 use super::tap::{Read, Reader, Tap};
 use crate::service::access::{Service, TIME_MAX};
+use crate::service::decode::decode;
 use crate::service::error::Error;
 use crate::service::forward::older::Items;
+
+/// What every response of etcd begins with.
+#[derive(Message)]
+struct Headed {
+    #[prost(message, required, tag = "1")]
+    header: Header,
+}
 
 impl Service {
     /// Like [`Self::watches`], with one watch and typed responses. A lack of rights is an error.
@@ -113,7 +121,14 @@ impl Service {
             count_only: true,
             ..RangeRequest::default()
         };
-        let header = self.header(self.range(read).await?.1)?;
+        // After a restore, this node's own header can still name the lost cluster.
+        let header = match self.read(read).await?.into_local() {
+            Ok((answer, header)) => Header {
+                revision: answer.into_response().revision,
+                ..header
+            },
+            Err(encoded) => decode::<Headed>(encoded.whole().await?)?.header,
+        };
         Ok(Watched {
             header,
             watch_id: request.watch_id,
