@@ -88,7 +88,9 @@ pub fn check(store: &Store, change: &Change, who: &Claimant) -> Result<u64, Exce
             .sum::<u64>();
     }
     if let Some(lease) = lease_of(change).filter(|_| written <= LOCK_BYTES_MAX) {
-        own = own / KEYS_FOR_LOCK + leased_bytes(store, |it| (who.is_same_owner)(lease, it));
+        let leaves_key = Request::of(change).is_some_and(|it| it.session.is_none());
+        own = if leaves_key { own / KEYS_FOR_LOCK } else { 0 };
+        own += leased_bytes(store, |it| (who.is_same_owner)(lease, it));
     }
     (own + own_pending + growth <= most)
         .then_some(growth)

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use dui_core::Mono;
 use dui_kv::{Change, Response, Store};
+use futures_util::future::BoxFuture;
+use tokio::runtime::Handle;
 use tokio::sync::RwLock;
 use tokio::time::timeout;
 
@@ -17,8 +19,6 @@ use crate::limits::turns::{Turn, Turns};
 use crate::managers::lock;
 use crate::service::{Error, Limit};
 
-/// A write that costs more keeps its turn even if its client gives up.
-const COSTLY: u64 = ROOM_MIN / 8;
 /// A longer wait for a turn is a condition, for [`CROWDED_FOR`].
 const LONG_WAIT: Duration = Duration::from_secs(1);
 const CROWDED_FOR: Duration = Duration::from_secs(5);
@@ -96,7 +96,7 @@ impl Replica {
 
     /// Like [`Self::write`], if `permit` agrees. It sees the users as they are at the change's place
     /// in the log. What it returns is kept until the change is applied.
-    pub(crate) async fn write_for<Kept>(
+    pub(crate) async fn write_for<Kept: Send + 'static>(
         self: &Arc<Self>,
         Writer {
             client,
@@ -133,7 +133,7 @@ impl Replica {
             // only one disk sync, and one request to each follower.
             tokio::task::yield_now().await;
         }
-        let _kept = permit(&entries_of(&group), &mut change)?;
+        let kept = permit(&entries_of(&group), &mut change)?;
         let admitting = self.admission().admit(&group, &change, || self.now_ms());
         let _space = admitting.await?.ok_or(dui_kv::Error::NoSpace)?;
         if let Some(ledger) = ledger {
@@ -143,6 +143,7 @@ impl Replica {
         let writing = async move {
             let began = clock::mono();
             let response = replica.propose(&group, change).await;
+            drop(kept);
             if let (Some(turn), Ok(_) | Err(Error::Refused(_))) = (turn, &response) {
                 let (now, sizing) = (clock::mono(), &replica.writes.sizing);
                 let took = now.saturating_sub(began);
@@ -156,9 +157,23 @@ impl Replica {
             }
             response
         };
-        match cost > COSTLY {
-            true => (self.runtime.spawn(writing).await).unwrap_or(Err(Error::Stopped)),
-            false => writing.await,
+        let mut unfinished = Unfinished(&self.runtime, None);
+        let response = unfinished.1.insert(Box::pin(writing)).await;
+        unfinished.1 = None;
+        response
+    }
+}
+
+/// A write in the log keeps its turn and its share even if its client gives up.
+struct Unfinished<'a>(
+    &'a Handle,
+    Option<BoxFuture<'static, Result<Response, Error>>>,
+);
+
+impl Drop for Unfinished<'_> {
+    fn drop(&mut self) {
+        if let Some(writing) = self.1.take() {
+            self.0.spawn(writing);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Share: keeps each client within [its share](dui_kv::shares) of the store.
 
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use dui_kv::shares::{Claimant, Exceeded, check};
 use dui_kv::{Change, Level, Store};
@@ -13,7 +13,7 @@ use crate::limits::shares::{Consumer, Shares};
 use crate::managers::lock;
 
 /// The bytes of a write that the store does not show yet.
-pub(super) struct Pending<'a>(&'a Mutex<Shares>, Consumer, usize);
+pub(super) struct Pending(Arc<Mutex<Shares>>, Consumer, usize);
 
 impl Service {
     pub(super) fn claim_share(
@@ -21,7 +21,7 @@ impl Service {
         store: &Store,
         granted: &Granted,
         change: &Change,
-    ) -> Result<Option<Pending<'_>>, Error> {
+    ) -> Result<Option<Pending>, Error> {
         // An administrator can fill the store, and then gets etcd's alarm.
         if granted.rights.level() == Level::Admin {
             return Ok(None);
@@ -38,15 +38,21 @@ impl Service {
                 false => !is_marked(other),
             },
         };
-        let bytes = check(store, change, &who)? as usize;
+        let bytes = check(store, change, &who).map_err(|exceeded| match change {
+            // The first attempt of this very change may be pending, so the refusal must not be final.
+            Change::Once(_) if who.pending_bytes.0 > 0 => {
+                Error::Limited(Limit::Turn, exceeded.to_string())
+            }
+            _ => exceeded.into(),
+        })? as usize;
         pending.take_anyway(Some(&caller), bytes);
-        Ok((bytes > 0).then(|| Pending(&self.state().pending_bytes, caller, bytes)))
+        Ok((bytes > 0).then(|| Pending(self.state().pending_bytes.clone(), caller, bytes)))
     }
 }
 
-impl Drop for Pending<'_> {
+impl Drop for Pending {
     fn drop(&mut self) {
-        lock(self.0).give_back(Some(&self.1), self.2);
+        lock(&self.0).give_back(Some(&self.1), self.2);
     }
 }
 

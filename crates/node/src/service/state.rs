@@ -40,7 +40,7 @@ pub(crate) struct State {
     pub(super) passwords: Passwords,
     pub(super) top: Latest,
     /// What the writes in progress add to the store.
-    pub(super) pending_bytes: Mutex<Shares>,
+    pub(super) pending_bytes: Arc<Mutex<Shares>>,
     /// The runtime of the node. That of a caller may shut down before the node stops.
     pub(super) runtime: Handle,
 }
@@ -66,7 +66,7 @@ impl State {
             spread: Spread::default(),
             passwords: Passwords::new(),
             top: Latest::default(),
-            pending_bytes: Mutex::default(),
+            pending_bytes: Arc::default(),
             runtime: Handle::current(),
         })
     }
