@@ -24,14 +24,12 @@ use tokio::time::timeout;
 
 use crate::limits::lane::{Claim, Lane};
 use crate::limits::ledger::Ledger;
+use crate::limits::passes::Passes;
 use crate::limits::shares::{Consumer, Full, Shares};
-use crate::limits::turns::Turns;
 
 /// The longest wait for a turn, for clients without a deadline of their own. A stalled transfer is
 /// ended sooner, so those who wait behind it are served.
 const TURN_MAX: Duration = Duration::from_secs(45);
-/// How many long passes over the consistent entries run at a time.
-const PASSES_MAX: u64 = 4;
 
 /// The budget of a node. Clones share the same budget.
 #[derive(Clone, Debug)]
@@ -44,7 +42,7 @@ struct Shared {
     freed: Notify,
     reads: Arc<Lane>,
     writes: Arc<Lane>,
-    passes: Turns,
+    passes: Passes,
     ledger: Ledger,
 }
 
@@ -107,7 +105,7 @@ impl Budget {
             freed: Notify::new(),
             reads: Lane::new(bytes_max / 2),
             writes: Lane::new(bytes_max / 4),
-            passes: Turns::new(PASSES_MAX),
+            passes: Passes::new(),
             ledger: Ledger::default(),
         }))
     }
@@ -166,7 +164,7 @@ impl Budget {
         self.0.writes.claim(consumer)
     }
 
-    pub(super) fn passes(&self) -> &Turns {
+    pub(super) fn passes(&self) -> &Passes {
         &self.0.passes
     }
 

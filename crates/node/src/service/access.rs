@@ -15,6 +15,7 @@ use super::state::State;
 use crate::consistent::{Consistent, Replica, Writer};
 use crate::handle::Handle;
 use crate::limits::lane::Claim;
+use crate::limits::passes::VISITS_HERE_MAX;
 use crate::limits::shares::Consumer;
 use crate::managers::lock;
 
@@ -199,6 +200,23 @@ impl Service {
             .budget
             .pass_for(Some(&self.caller()), work)
             .await
+    }
+
+    /// Runs work that visits so many keys: here, or as a [pass](Self::pass).
+    pub(super) async fn visiting<T: Send + 'static>(
+        &self,
+        visits: usize,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        match visits > VISITS_HERE_MAX {
+            true => Box::pin(self.pass(work)).await,
+            false => work(),
+        }
+    }
+
+    /// Whether the request comes from a node that knows neither turns nor shares.
+    pub(super) fn has_older_sender(&self) -> bool {
+        self.is_forwarded && self.senders_timeout.is_none()
     }
 
     /// A write is refused a little before its timeout, so its caller knows that it is not applied.

@@ -16,8 +16,8 @@ pub use super::listed::Listed;
 use super::rights::owner::Owner;
 use super::route::{Call, Effect, Needs, Plan};
 
-/// A read that visits more versions runs in another thread.
-const VISITS_HERE_MAX: usize = 1_000;
+/// No listing is larger.
+pub const ANSWER_BYTES_MAX: u64 = 256 << 20;
 /// A manager that has lost the lead may hear of no further session.
 const SESSIONS_WAIT: Duration = Duration::from_secs(5);
 
@@ -33,7 +33,8 @@ pub struct Read {
     /// The contents are left out unless their index is higher.
     #[prost(uint64, tag = "7")]
     pub after: u64,
-    /// The contents are left out if they are larger.
+    /// Between nodes that cannot send a listing in pieces, the contents are left out if they are
+    /// larger. 0 always leaves them out.
     #[prost(uint64, tag = "8")]
     pub bytes_max: u64,
 }
@@ -95,18 +96,6 @@ impl Service {
             self.copy()
         } else {
             Ok(self.consistent.read_here().await?)
-        }
-    }
-
-    async fn visiting<T: Send + 'static>(
-        &self,
-        visits: usize,
-        read: impl FnOnce() -> T + Send + 'static,
-    ) -> T {
-        if visits > VISITS_HERE_MAX {
-            self.pass(read).await
-        } else {
-            read()
         }
     }
 }
@@ -229,6 +218,9 @@ impl Call for Read {
     }
 
     async fn run(mut self, service: &Service) -> Result<Listed, Error> {
+        if self.bytes_max > 0 && !service.has_older_sender() {
+            self.bytes_max = ANSWER_BYTES_MAX;
+        }
         let store = service.to_read(self.is_stale).await?;
         let granted = service.permit(&store, |it| it.level() >= Level::Read)?;
         let readable = granted.rights.readable();

@@ -9,7 +9,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::Response;
 use dui_kv::consul::{Fault, Listing, Outcome, Request, TXN_ANSWER_BYTES_MAX};
-use dui_node::service::consul::{Read, Subject};
+use dui_node::service::consul::{ANSWER_BYTES_MAX, Read, Subject};
 use dui_node::service::{Error, Items, Service};
 use tokio::time::{Instant, sleep};
 
@@ -23,7 +23,6 @@ use crate::services::reader::{Reader, WAIT_MAX};
 const UNCOUNTED_BYTES: u64 = 64 << 10;
 /// A larger listing is passed on while it arrives.
 const WHOLE_BYTES: usize = 256 << 10;
-const ANSWER_BYTES_MAX: u64 = 256 << 20;
 /// The pause after a watch has failed, and before a node without a leader says so.
 const PAUSE: Duration = Duration::from_millis(250);
 const ANSWER_TOO_LARGE: &str = "the answer is too large, above 256 MiB: read a longer prefix, or use \"dui export --consistent\"";
@@ -159,11 +158,11 @@ impl Call {
             separator,
             is_stale: self.is_stale()?,
             after,
-            bytes_max: ANSWER_BYTES_MAX,
+            bytes_max: UNCOUNTED_BYTES,
         };
         loop {
             let listed = service.consul_list(read.clone()).await.map_err(failed)?;
-            if listed.length() as u64 > UNCOUNTED_BYTES {
+            if listed.length() as u64 > read.bytes_max {
                 // A page can end with a value of the largest size.
                 let page = WHOLE_BYTES + service.limits().request_bytes();
                 self.reserve(listed.length().min(page) as u64).await?;
@@ -173,11 +172,16 @@ impl Call {
                 if !Box::pin(self.may_have_changed(&service, &read, listing, end)).await? {
                     read.after = 0;
                 }
-            } else if listing.withheld_bytes != 0 {
+            } else if listing.withheld_bytes > ANSWER_BYTES_MAX {
                 return Err(Failure(
                     StatusCode::PAYLOAD_TOO_LARGE,
                     ANSWER_TOO_LARGE.into(),
                 ));
+            } else if listing.withheld_bytes > 0 {
+                // An older leader builds the whole answer. With room to grow in the meantime.
+                let more = listing.withheld_bytes + listing.withheld_bytes / 8 - read.bytes_max;
+                (read.bytes_max, read.after) = (read.bytes_max + more, 0);
+                self.reserve(more).await?;
             } else {
                 return Ok((listing, rest));
             }

@@ -19,7 +19,7 @@ use crate::service::access::Service;
 use crate::service::consul;
 use crate::service::decode::{decode, malformed};
 use crate::service::entries::Write;
-use crate::service::error::Error;
+use crate::service::error::{Error, Limit};
 use crate::service::leases::{AllLeases, LeaseQuery};
 use crate::service::lock::election::{Campaign, LeaderOf};
 use crate::service::lock::rounds::Wanted;
@@ -68,7 +68,13 @@ async fn answer(service: Service, mut channel: Channel, method: Option<Method>) 
         answered = receive(&service, &channel, method) => answered,
     };
     if let Err(error) = answered {
-        channel.fail(error);
+        channel.fail(match error {
+            Error::Limited(limit, _) if service.has_older_sender() => match limit {
+                Limit::Store | Limit::Quota => dui_kv::Error::NoSpace.into(),
+                Limit::Turn | Limit::Sessions => Error::Overloaded,
+            },
+            error => error,
+        });
     }
 }
 

@@ -155,9 +155,11 @@ impl Call for LeaderOf {
         // Share the order before the wait, so that all waiting requests sort the queue only once.
         let order = service.state().orders.share(&self.name);
         service.permit_queue(&service.consistent.read().await?, &self.name, Level::Read)?;
-        let (leader, revision) = order.read(&service.node().managers, |order, store| {
-            (order.all().next().cloned(), store.revision())
-        })?;
+        let (leader, revision) = order
+            .read(service, |order, store| {
+                (order.all().next().cloned(), store.revision())
+            })
+            .await?;
         Ok(Announced::new(service.header(revision)?, leader.as_ref()))
     }
 }
@@ -198,9 +200,10 @@ impl Observer {
             .service
             .watch_stream(changes_after(revision, &self.name))
             .await?;
-        let news = self
-            .candidates
-            .replace(Order::sorted(found.kvs.iter(), revision));
+        let order = self.service.visiting(found.kvs.len(), move || {
+            Order::sorted(found.kvs.iter(), revision)
+        });
+        let news = self.candidates.replace(order.await);
         self.news.extend(news.map(|leader| (revision, leader)));
         Ok(())
     }

@@ -9,7 +9,7 @@ use super::queue::{Place, one};
 use super::rounds::Wanted;
 use crate::service::access::Service;
 use crate::service::entries::put;
-use crate::service::error::Error;
+use crate::service::error::{Error, Limit};
 use crate::service::keeper::{Lease, RETRY_AFTER};
 
 /// How long one request waits for the lock.
@@ -53,7 +53,7 @@ impl Service {
                 () = lease.lost() => return Err(Error::LockLost),
                 standing = self.wait(wanted.clone()) => match standing {
                     Ok(standing) if standing.is_held => break standing,
-                    Ok(_) => {}
+                    Ok(_) | Err(Error::Limited(Limit::Turn, _)) => {}
                     // The place in the queue lasts as long as the lease.
                     Err(error) if error.is_undelivered() || error.is_interruption() || error == Error::TimedOut => sleep(RETRY_AFTER).await,
                     Err(Error::Refused(dui_kv::Error::LeaseNotFound)) => return Err(Error::LockLost),

@@ -8,12 +8,13 @@
 //! changes since the previous request.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use dui_kv::{Keys, RangeRequest, Record, Store, prefix_range};
+use dui_kv::{Keys, Query, RangeRequest, Record, Store, prefix_range};
 use dui_managers::ids::ClusterId;
 
-use crate::managers::ManagersState;
+use crate::limits::passes::VISITS_HERE_MAX;
+use crate::service::access::Service;
 use crate::service::error::Error;
 
 /// A request that reads the keys of all clients in one queue.
@@ -63,12 +64,13 @@ impl Order {
     }
 
     /// Updates this order with the new changes in `store`. Returns `None` if some of the needed
-    /// changes are compacted, or if it is faster to sort all keys again.
-    fn follow(&mut self, store: &Store, name: &[u8]) -> Option<()> {
+    /// changes are compacted, if they exceed `most`, or if it is faster to sort all keys again.
+    fn follow(&mut self, store: &Store, name: &[u8], most: usize) -> Option<()> {
         let range = places(name);
         let keys = Keys::new(&range.key, &range.range_end);
         let changes = store.changes(keys, self.revision + 1).ok()?;
-        if store.revision() < self.revision || changes.size_hint().1? > self.places.len() {
+        if store.revision() < self.revision || changes.size_hint().1? > most.min(self.places.len())
+        {
             return None;
         }
         for change in changes {
@@ -93,6 +95,17 @@ impl Order {
     }
 }
 
+impl Drop for Order {
+    fn drop(&mut self) {
+        if self.places.len() > VISITS_HERE_MAX
+            && let Ok(runtime) = tokio::runtime::Handle::try_current()
+        {
+            let places = std::mem::take(&mut self.places);
+            runtime.spawn_blocking(move || drop(places));
+        }
+    }
+}
+
 fn rank(place: &Record) -> (i64, Vec<u8>) {
     let fields = place.fields();
     (fields.create_revision, fields.key.into())
@@ -100,11 +113,16 @@ fn rank(place: &Record) -> (i64, Vec<u8>) {
 
 /// Maps the name of a queue to its `Order`. The map contains only queues with requests in progress.
 #[derive(Debug, Default)]
-pub(crate) struct Orders(Mutex<BTreeMap<Vec<u8>, Used>>);
+pub(crate) struct Orders(Mutex<BTreeMap<Vec<u8>, Shared>>);
+
+#[derive(Debug, Default)]
+struct Shared {
+    requests: usize,
+    used: Arc<tokio::sync::Mutex<Used>>,
+}
 
 #[derive(Debug, Default)]
 struct Used {
-    requests: usize,
     cluster: Option<ClusterId>,
     order: Order,
 }
@@ -112,7 +130,7 @@ struct Used {
 impl Used {
     fn update(&mut self, cluster: ClusterId, store: &Store, name: &[u8]) {
         let is_same = self.cluster.replace(cluster) == Some(cluster);
-        if !is_same || self.order.follow(store, name).is_none() {
+        if !is_same || self.order.follow(store, name, usize::MAX).is_none() {
             self.order = Order::of(store, name);
         }
     }
@@ -122,11 +140,17 @@ impl Orders {
     /// Returns a handle to the shared order of a queue. The order stays in memory at least
     /// until this handle is dropped.
     pub(crate) fn share<'a>(&'a self, name: &'a [u8]) -> SharedOrder<'a> {
-        self.lock().entry(name.into()).or_default().requests += 1;
-        SharedOrder { orders: self, name }
+        let mut orders = self.lock();
+        let shared = orders.entry(name.into()).or_default();
+        shared.requests += 1;
+        SharedOrder {
+            orders: self,
+            name,
+            used: shared.used.clone(),
+        }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Vec<u8>, Used>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Vec<u8>, Shared>> {
         // A poisoned mutex is safe to use, because no code can panic while the map is
         // partly updated.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
@@ -137,24 +161,37 @@ impl Orders {
 #[derive(Debug)]
 pub(crate) struct SharedOrder<'a> {
     orders: &'a Orders,
+    used: Arc<tokio::sync::Mutex<Used>>,
     name: &'a [u8],
 }
 
 impl SharedOrder<'_> {
     /// Updates the order from this node's copy of the store. Then calls `read` with the
     /// order and that copy.
-    pub(crate) fn read<T>(
+    pub(crate) async fn read<T>(
         &self,
-        managers: &ManagersState,
+        service: &Service,
         read: impl FnOnce(&Order, &Store) -> T,
     ) -> Result<T, Error> {
-        let mut orders = self.orders.lock();
+        let mut used = self.used.clone().lock_owned().await;
         // Clone the store while the mutex is held. Otherwise another request could update the
         // shared order, and the order would be newer than this clone.
-        let (used, (cluster, store)) = (orders.get_mut(self.name))
-            .zip(managers.copy())
-            .ok_or(Error::NotLeader)?;
-        used.update(cluster, &store, self.name);
+        let (cluster, store) = service.node().managers.copy().ok_or(Error::NotLeader)?;
+        if used.cluster != Some(cluster)
+            || used
+                .order
+                .follow(&store, self.name, VISITS_HERE_MAX)
+                .is_none()
+        {
+            let visits =
+                store.query_visits(&Query::Range(places(self.name)))? + used.order.places.len();
+            let (store, name) = (store.clone(), self.name.to_vec());
+            let update = move || {
+                used.update(cluster, &store, &name);
+                used
+            };
+            used = service.visiting(visits, update).await;
+        }
         Ok(read(&used.order, &store))
     }
 }
@@ -162,14 +199,10 @@ impl SharedOrder<'_> {
 impl Drop for SharedOrder<'_> {
     fn drop(&mut self) {
         let mut orders = self.orders.lock();
-        if let Some(used) = orders.get_mut(self.name) {
-            used.requests -= 1;
-            if used.requests == 0 {
-                // Release the mutex before the order is freed. The order can be large, and
-                // requests for other queues should not wait while it is freed.
-                let unused = orders.remove(self.name);
-                drop(orders);
-                drop(unused);
+        if let Some(shared) = orders.get_mut(self.name) {
+            shared.requests -= 1;
+            if shared.requests == 0 {
+                orders.remove(self.name);
             }
         }
     }
@@ -224,7 +257,7 @@ mod tests {
             delete(&mut store, key);
         }
         put(&mut store, "q/9");
-        assert_eq!(order.follow(&store, b"q"), Some(()));
+        assert_eq!(order.follow(&store, b"q", usize::MAX), Some(()));
         assert_eq!(order, Order::of(&store, b"q"));
         let ends = order.all().map(|place| place.key()[2]);
         assert_eq!(ends.collect::<Vec<_>>(), b"87654210n9");
@@ -243,7 +276,7 @@ mod tests {
             ..DeleteRangeRequest::default()
         };
         apply(&mut store, Change::Delete(all_others));
-        assert_eq!(order.follow(&store, b"q"), None);
+        assert_eq!(order.follow(&store, b"q", usize::MAX), None);
     }
 
     #[test]

@@ -23,7 +23,7 @@ use tokio::time::{Instant, timeout};
 
 use super::order::{Order, places};
 use crate::service::access::Service;
-use crate::service::error::Error;
+use crate::service::error::{Error, Limit};
 
 /// If a client has no lease, the node creates a lease with this time to live, in seconds. Etcd uses
 /// the same value.
@@ -216,9 +216,11 @@ impl Place {
             let store = service.consistent.read().await?;
             service.permit_queue(&store, &self.name, Level::Write)?;
             drop(store);
-            let (turn, revision) = order.read(&service.node().managers, |order, store| {
-                (self.turn(order, store, slots), store.revision())
-            })?;
+            let (turn, revision) = order
+                .read(service, |order, store| {
+                    (self.turn(order, store, slots), store.revision())
+                })
+                .await?;
             let Turn::Behind(others) = &turn else {
                 return Ok((turn, revision));
             };
@@ -375,12 +377,14 @@ impl<'a> Leaving<'a> {
 impl Drop for Leaving<'_> {
     fn drop(&mut self) {
         if let Some(change) = self.by.take() {
-            // Another node may be the leader now.
-            let service = self.service.as_node();
+            // Another node may be the leader now. Others wait for this, so it skips its client's line.
+            let service = self.service.as_node().for_client(None);
             self.service.state().runtime.spawn(async move {
                 // Ignore an error. If there is no leader, the client's key is deleted later, when
                 // its lease expires.
-                let _ = service.write(change).await;
+                while let Err(Error::Limited(Limit::Turn, _)) = service.write(change.clone()).await
+                {
+                }
             });
         }
     }

@@ -89,9 +89,11 @@ impl Call for Wanted {
         let first = match turn {
             Turn::Lost => return Err(dui_kv::Error::LeaseNotFound.into()),
             Turn::First => None,
-            Turn::Behind(_) => order.read(&service.node().managers, |order, _| {
-                order.all().next().cloned()
-            })?,
+            Turn::Behind(_) => {
+                order
+                    .read(service, |order, _| order.all().next().cloned())
+                    .await?
+            }
         };
         Ok(Standing {
             key: place.key.clone(),

@@ -141,8 +141,8 @@ impl Call for Looked {
             service.permit_queue(&service.consistent.read().await?, &self.name, Level::Read)?;
             let now_ms = service.consistent.now_ms();
             let left = time.saturating_sub(began.elapsed());
-            let (queue, awaited, revision) =
-                order.read(&service.node().managers, |order, store| {
+            let (queue, awaited, revision) = order
+                .read(service, |order, store| {
                     let first = order.all().next();
                     let is_due =
                         left.is_zero() || first.map_or(0, Record::mod_revision) != self.known;
@@ -152,7 +152,8 @@ impl Call for Looked {
                     let awaited =
                         first.map_or_else(|| places(&self.name), |first| one(first.key()));
                     (queue, awaited, store.revision())
-                })?;
+                })
+                .await?;
             if let Some(queue) = queue {
                 return Ok(queue);
             }

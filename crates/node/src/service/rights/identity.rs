@@ -263,7 +263,7 @@ impl Identity {
                 None => Vec::new(),
             },
             is_relay: self.via.is_some(),
-            timeout_ms: timeout.as_millis().try_into().ok(),
+            timeout_ms: Some(timeout.as_millis().try_into().unwrap_or(u32::MAX)),
         };
         sent.encode_to_vec()
     }
