@@ -11,10 +11,12 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use futures_util::stream::{self, Stream, StreamExt};
 use openraft::LogIdOptionExt;
 use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
+use tokio::time::{Instant, sleep_until};
 
 use super::link::{Link, RpcResult, last_of, result_of, unreachable};
 use super::probes;
@@ -25,6 +27,9 @@ use crate::types::{LogId, Types, Vote};
 
 /// A batch of this size leaves as soon as the window has room. A larger one would save little.
 const BATCH_BYTES: usize = 256 << 10;
+/// A small batch waits no longer than this after the previous one. Otherwise a renewal behind large
+/// batches would miss a second sync of a slow disk.
+const HOLD_MAX: Duration = Duration::from_millis(100);
 /// The most notices in flight. They must leave room for records.
 const NOTICES_MAX: usize = 24;
 
@@ -45,6 +50,7 @@ pub(super) async fn open<'a>(
             transfer: Transfer::new(link, link.network.append_timeout()),
             sent: VecDeque::new(),
             vote: first.vote,
+            held_until: Instant::now(),
             last,
         });
         outcome = Some(result_of(&first, response));
@@ -117,6 +123,7 @@ struct Pipeline<'a, S> {
     transfer: Transfer<'a>,
     sent: VecDeque<Sent>,
     vote: Vote,
+    held_until: Instant,
     /// The last record that was sent.
     last: Option<LogId>,
 }
@@ -139,7 +146,9 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<'_, S> {
         while self.requests.is_some() || !self.sent.is_empty() {
             check_kept(self.link, self.sent.front().and_then(|sent| sent.first))?;
             let changed = log.changed();
-            let pulls = self.pulls();
+            let (held_until, holds) = (self.held_until, Instant::now() < self.held_until);
+            let pulls = self.pulls(holds);
+            let is_held = !pulls && self.pulls(false);
             tokio::select! {
                 biased;
                 response = self.transfer.advance() => {
@@ -152,6 +161,7 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<'_, S> {
                 }
                 // Before the pull: if that was meant for a notice, new records may have to wait.
                 () = changed => {}
+                () = async { sleep_until(held_until).await }, if is_held => {}
                 request = async { self.requests.as_mut()?.next().await }, if pulls => match request {
                     Some(request) => self.send(&request).await?,
                     None => self.requests = None,
@@ -162,7 +172,7 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<'_, S> {
     }
 
     /// Whether the next request may leave. It is a notice unless the log has more records.
-    fn pulls(&self) -> bool {
+    fn pulls(&self, holds: bool) -> bool {
         if self.requests.is_none() || !self.transfer.has_room() {
             return false;
         }
@@ -175,7 +185,8 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<'_, S> {
             _ if !has_records => self.sent.len() - batches < NOTICES_MAX,
             None => true,
             Some(window) => {
-                batches < window.depth()
+                !holds
+                    || batches < window.depth()
                     || log.exceeds(self.last.next_index()..u64::MAX, BATCH_BYTES)
             }
         }
@@ -187,6 +198,9 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<'_, S> {
         let call = self.link.encode(request, !self.sent.is_empty()).await?;
         self.transfer.push(call);
         self.sent.push_back(Sent { first, last });
+        if first.is_some() {
+            self.held_until = Instant::now() + HOLD_MAX;
+        }
         self.last = last;
         Ok(())
     }
