@@ -31,7 +31,8 @@ struct Block {
 impl Keys {
     /// The keys must ascend strictly.
     pub(super) fn from_sorted(keys: &[&str]) -> Self {
-        let mut chunks = keys.chunks(BLOCK_KEYS_MAX * 3 / 4);
+        // Only the first block may be short.
+        let mut chunks = keys.rchunks(BLOCK_KEYS_MAX * 3 / 4).rev();
         let first = ("".into(), Block::of(chunks.next().unwrap_or_default()));
         let others = chunks.map(|chunk| (chunk[0].into(), Block::of(chunk)));
         Self {
@@ -183,6 +184,13 @@ mod tests {
 
     /// `ä` and `ö` have the same first byte.
     const KEY: &str = "[aäö]{1,7}";
+
+    #[test]
+    fn only_the_first_loaded_block_is_short() {
+        let all = Vec::from_iter((100..197).map(|it| it.to_string()));
+        let keys = Keys::from_sorted(&Vec::from_iter(all.iter().map(String::as_str)));
+        assert!(keys.blocks.values().map(|it| it.ends.len()).eq([1, 96]));
+    }
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(24))]
