@@ -129,8 +129,12 @@ impl Service {
             },
             Err(encoded) => decode::<Headed>(encoded.whole().await?)?.header,
         };
+        let member_id = self.header(0)?.member_id;
         Ok(Watched {
-            header,
+            header: Header {
+                member_id,
+                ..header
+            },
             watch_id: request.watch_id,
             created: true,
             ..Watched::default()
