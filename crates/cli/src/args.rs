@@ -151,7 +151,9 @@ pub(crate) enum Command {
     ///
     /// Each node keeps the last 512 changes that it has seen since its start.
     Timeline(TimelineArgs),
-    /// Shows the busiest clients and the largest prefixes, live on a terminal.
+    /// Shows the busiest clients and the largest prefixes.
+    ///
+    /// On a terminal, the view is live.
     Top(TopArgs),
     /// Lists the URLs at which clients reach the members.
     ///

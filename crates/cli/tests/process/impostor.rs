@@ -7,6 +7,7 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use serde_json::{Value, json};
 
@@ -54,7 +55,10 @@ fn answer(stream: TcpStream) -> Option<()> {
     reader.read_exact(&mut vec![0; body_bytes]).ok()?;
     let mut words = request.split(' ');
     let (method, path) = (words.next()?, words.next()?);
-    let (status, kind, body) = if path.contains("refused") {
+    // Only an error ends a live `dui top`.
+    static HAS_SHOWN_TOP: AtomicBool = AtomicBool::new(false);
+    let ends_top = path == "/v1/top" && HAS_SHOWN_TOP.fetch_not(Relaxed);
+    let (status, kind, body) = if path.contains("refused") || ends_top {
         (409, "application/problem+json", problem().to_string())
     } else if path.starts_with("/v1/watch") {
         (200, "text/event-stream", stream_of_events())
@@ -96,6 +100,13 @@ fn told(method: &str, path: &str) -> Value {
             "sequence": 1, "at": HOSTILE, "kind": HOSTILE, "id": HOSTILE, "name": HOSTILE,
             "detail": HOSTILE,
         }]}),
+        (_, ["top"]) => json!({
+            "clients": [{
+                "kind": HOSTILE, "name": HOSTILE, "requests": 1, "bytes": 1, "cost_ms": 1,
+                "refusals": 1, "watches": 1, "leases": 1,
+            }],
+            "prefixes": [{"prefix": HOSTILE, "keys": 1, "bytes": 1}], "silent": 1,
+        }),
         (_, ["endpoints"]) => {
             json!({"endpoints": [{"id": HOSTILE, "name": HOSTILE, "url": HOSTILE}]})
         }

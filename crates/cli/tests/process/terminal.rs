@@ -83,6 +83,7 @@ const ASKING: &[&[&str]] = &[
     &["service", "heartbeat", "web"],
     &["why", "bo"],
     &["timeline"],
+    &["top"],
     &["endpoints"],
     &["watch", "--no-follow"],
     &["watch", "--no-follow", "--shared"],
