@@ -16,8 +16,8 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep_until};
 
 use crate::access::auth::{Failures, Policy, TOKEN_START, Token, Tokens};
-use crate::access::permit::Reviews;
 use crate::access::rates::Rates;
+use crate::access::reviews::Reviews;
 use crate::access::users::Users;
 use crate::backups::Backups;
 use crate::exchange::refusal::Refusal;

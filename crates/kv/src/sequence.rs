@@ -13,8 +13,7 @@ mod totals;
 
 use std::slice;
 use std::sync::Arc;
-
-use totals::Totals;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// The largest number of items in a node. So when the list is modified, at most this many items are
 /// cloned on each level of the tree.
@@ -47,6 +46,16 @@ struct Child<T> {
     len: usize,
     totals: Totals,
     node: Arc<Node<T>>,
+}
+
+/// The bytes and the newest revision of a subtree. 0 means unknown.
+#[derive(Debug, Default)]
+struct Totals([AtomicU64; 2]);
+
+impl Clone for Totals {
+    fn clone(&self) -> Self {
+        Self(self.0.each_ref().map(|it| it.load(Relaxed).into()))
+    }
 }
 
 impl<T> Default for Sequence<T> {

@@ -38,6 +38,7 @@ mod kit;
 mod limits;
 mod location;
 mod managers;
+mod mutex;
 mod node;
 mod options;
 mod own;

@@ -33,10 +33,10 @@ use dui_node::Consumer;
 use dui_node::service::Error;
 use tower_service::Service;
 
-use crate::access::auth::{Policy, Principal, TOKEN_START, User};
+use crate::access::auth::{Credential, Policy, Principal, TOKEN_START, User};
 use crate::access::sender::peer;
 use crate::access::shown::{Shown, bearer};
-use crate::access::users::{Credential, Remembered};
+use crate::access::users::Remembered;
 use crate::app::App;
 use crate::consistent::unread;
 use crate::consul::store;

@@ -7,6 +7,7 @@ pub(crate) mod openness;
 pub(crate) mod permission;
 pub(crate) mod permit;
 pub(crate) mod rates;
+pub(crate) mod reviews;
 pub(crate) mod sender;
 mod shown;
 pub(crate) mod users;

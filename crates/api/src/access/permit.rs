@@ -1,16 +1,12 @@
 //! Permit: cancels a long request when the token or certificate of its client is
 //! removed, or when its user loses a right.
 
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-
 use dui_client::Code;
-use dui_node::service::{Error, Granted, Service};
+use dui_node::service::Service;
 use tokio::sync::watch;
-use tokio::time::sleep;
 
-use crate::access::auth::{Policy, Principal, User};
-use crate::access::users::{Credential, VERDICT_MAX};
+use crate::access::auth::{Policy, Principal};
+use crate::access::reviews::keeps;
 use crate::app::App;
 use crate::exchange::refusal::Refusal;
 
@@ -31,7 +27,9 @@ impl Permit {
         let service = app.etcd().service().clone();
         let service = service.acting_for(user.identity.clone());
         Self {
-            policies: app.reviews().policies(user.clone(), service.clone(), app),
+            policies: app
+                .reviews()
+                .policies(user.clone(), service.clone(), app.policy().clone()),
             // A copy that is behind would take a new right for a lost one.
             judge: (keeps(user, service.rights_here()) == Some(true)).then_some(service),
             client,
@@ -92,62 +90,11 @@ impl Permit {
     }
 }
 
-/// The long requests of one user share a task that asks for its rights, which can be large.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Reviews(Arc<Mutex<HashMap<Credential, Review>>>);
-
-type Review = (Arc<User>, watch::Sender<Policy>);
-
-impl Reviews {
-    /// A policy that admits nobody from the moment when `user` lacks a right that it had.
-    fn policies(&self, user: Arc<User>, service: Service, app: &App) -> watch::Receiver<Policy> {
-        let mut all = self.all();
-        if let Some((_, sender)) = all.get(&user.credential).filter(|it| it.0 == user) {
-            return sender.subscribe();
-        }
-        let (sender, policies) = watch::channel(app.policy().clone());
-        all.insert(user.credential.clone(), (user.clone(), sender.clone()));
-        tokio::spawn(self.clone().review((user, sender), service));
-        policies
-    }
-
-    async fn review(self, (user, sender): Review, service: Service) {
-        loop {
-            sleep(VERDICT_MAX).await;
-            let has_lost =
-                !sender.is_closed() && keeps(&user, Some(service.rights().await)) == Some(false);
-            // Under this lock, no request joins a review that ends.
-            let mut all = self.all();
-            if has_lost || sender.is_closed() {
-                if all
-                    .get(&user.credential)
-                    .is_some_and(|it| it.1.same_channel(&sender))
-                {
-                    all.remove(&user.credential);
-                }
-                return drop(sender.send(Policy::Nobody));
-            }
-        }
-    }
-
-    fn all(&self) -> MutexGuard<'_, HashMap<Credential, Review>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// Whether `user` keeps all its rights under this verdict. `None` if nobody could judge.
-fn keeps(user: &User, verdict: Option<Result<Granted, Error>>) -> Option<bool> {
-    let had = &user.granted.rights;
-    match verdict? {
-        Ok(now) => Some(now.rights.within(had) == *had),
-        Err(Error::Denied(_)) => Some(false),
-        Err(_) => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+
+    use std::sync::Arc;
 
     use super::*;
     use crate::access::auth::Tokens;

@@ -6,8 +6,7 @@ use axum::http::{HeaderMap, HeaderValue};
 use dui_kv::Auth;
 use dui_node::service::Identity;
 
-use crate::access::auth::{Policy, Principal};
-use crate::access::users::Credential;
+use crate::access::auth::{Credential, Policy, Principal};
 use crate::etcd::{self, Call};
 use crate::exchange::extract::decode;
 use crate::server::connection::Connection;

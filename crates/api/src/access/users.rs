@@ -11,7 +11,7 @@ use std::time::Duration;
 use dui_node::service::{Error, Identity, Service};
 use tokio::time::Instant;
 
-use crate::access::auth::User;
+use crate::access::auth::{Credential, User};
 
 /// How long a verdict counts. A busy user gets a new one after half of this, without waiting.
 pub(crate) const VERDICT_MAX: Duration = Duration::from_secs(2);
@@ -19,13 +19,6 @@ pub(crate) const VERDICT_MAX: Duration = Duration::from_secs(2);
 const ASK_MAX: Duration = Duration::from_secs(3);
 /// With more users than this, those without a current verdict are forgotten.
 const IDLE_MAX: usize = 4_096;
-
-/// What a client has shown.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Credential {
-    Login(String),
-    Certificate(String),
-}
 
 impl Credential {
     fn identity(&self) -> Arc<Identity> {

@@ -4,25 +4,15 @@
 //! forgets those on its path, so it costs nothing if nobody asks.
 
 use std::ops::Range;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
 
 use super::{Node, Sequence};
 use crate::record::Record;
-
-/// One for each [`Measure`]. 0 means unknown.
-#[derive(Debug, Default)]
-pub(super) struct Totals([AtomicU64; 2]);
 
 #[derive(Clone, Copy)]
 enum Measure {
     Bytes,
     Revision,
-}
-
-impl Clone for Totals {
-    fn clone(&self) -> Self {
-        Self(self.0.each_ref().map(|it| it.load(Relaxed).into()))
-    }
 }
 
 impl Sequence<Record> {

@@ -95,11 +95,6 @@ impl Versions {
         self.old_bytes
     }
 
-    /// Size of the old versions and deletions of `keys`.
-    pub(crate) fn old_bytes_of(&self, keys: Keys<'_>) -> u64 {
-        self.older.bytes(read::places(&self.older, keys))
-    }
-
     pub(crate) fn current(&self) -> &Sequence<Record> {
         &self.current
     }

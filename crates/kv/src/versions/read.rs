@@ -138,6 +138,11 @@ impl Versions {
         (now as i64 - more.sum::<i64>()) as usize
     }
 
+    /// Size of the old versions and deletions of `keys`.
+    pub(crate) fn old_bytes_of(&self, keys: Keys<'_>) -> u64 {
+        self.older.bytes(places(&self.older, keys))
+    }
+
     /// The index range of these keys in `current`.
     pub(crate) fn places(&self, keys: Keys<'_>) -> ops::Range<usize> {
         match keys {

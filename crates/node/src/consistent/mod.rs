@@ -5,6 +5,7 @@
 
 mod failure;
 mod leading;
+mod lines;
 mod news;
 mod policy;
 mod reads;

@@ -19,13 +19,13 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::AbortHandle;
 
 use super::failure::{Failure, Place};
+use super::lines::Writes;
 use super::policy::{Next, Policy};
 use super::reads::Reads;
 use super::renewals::{Batch, LEASES_MAX, Renewals};
 use super::seen::Seen;
 use super::time::AgreedTime;
 use super::tuning::Tuning;
-use super::writes::Writes;
 use crate::clock;
 use crate::limits::shares::Consumer;
 use crate::limits::turns::Turns;

@@ -1,30 +1,20 @@
 //! Writes: the way of a change into the leader's log. Clients take turns there, by cost.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
-use dui_core::Mono;
 use dui_kv::{Change, Response, Store};
 use futures_util::future::BoxFuture;
 use tokio::runtime::Handle;
-use tokio::sync::RwLock;
-use tokio::time::timeout;
 
 use super::replica::{Replica, entries_of};
-use super::room::{BYTES_PER_COST, REQUEST_COST, ROOM_MAX, ROOM_MIN, Sizing, Written};
+use super::room::{BYTES_PER_COST, REQUEST_COST, ROOM_MAX, Written};
 use crate::clock;
 use crate::limits::ledger::Ledger;
 use crate::limits::shares::Consumer;
-use crate::limits::turns::{Turn, Turns};
-use crate::managers::lock;
-use crate::service::{Error, Limit};
-
-/// A longer wait for a turn is a condition, for [`CROWDED_FOR`].
-const LONG_WAIT: Duration = Duration::from_secs(1);
-const CROWDED_FOR: Duration = Duration::from_secs(5);
-
-/// A client, and whether this is its line for what must not wait behind its own writes.
-type Line = (Option<Consumer>, bool);
+use crate::limits::turns::Turn;
+use crate::mutex::lock;
+use crate::service::Error;
 
 /// For whom a change is written. The default is the node itself.
 #[derive(Default)]
@@ -33,50 +23,6 @@ pub(crate) struct Writer<'a> {
     /// The longest wait for a turn.
     pub(crate) patience: Option<Duration>,
     pub(crate) ledger: Option<&'a Ledger>,
-}
-
-#[derive(Debug)]
-pub(crate) struct Writes {
-    pub(super) turns: Turns<Line>,
-    sizing: Mutex<Sizing>,
-    /// A change of users holds this alone.
-    users: RwLock<()>,
-    crowded_until: Mutex<Mono>,
-}
-
-impl Writes {
-    pub(super) fn new() -> Self {
-        Self {
-            turns: Turns::new(ROOM_MIN),
-            sizing: Mutex::default(),
-            users: RwLock::default(),
-            crowded_until: Mutex::default(),
-        }
-    }
-
-    pub(crate) fn waiting(&self) -> usize {
-        self.turns.waiting()
-    }
-
-    /// Whether a write has just waited long for its turn.
-    pub(crate) fn is_crowded(&self) -> bool {
-        clock::mono() < *lock(&self.crowded_until)
-    }
-
-    async fn turn(&self, line: Line, cost: u64, patience: Duration) -> Result<Turn<Line>, Error> {
-        let began = clock::mono();
-        let turn = timeout(patience, self.turns.take(line, cost)).await;
-        let now = clock::mono();
-        if now > began + LONG_WAIT {
-            *lock(&self.crowded_until) = now + CROWDED_FOR;
-        }
-        turn.map_err(|_| {
-            let why = format!(
-                "this write got no turn at the leader within {patience:.1?}, and has changed nothing: send fewer or cheaper writes at once, and see \"dui top\""
-            );
-            Error::Limited(Limit::Turn, why)
-        })
-    }
 }
 
 impl Replica {

@@ -24,7 +24,7 @@ use tokio::time::timeout;
 
 use crate::limits::lane::{Claim, Lane};
 use crate::limits::ledger::Ledger;
-use crate::limits::passes::Passes;
+use crate::limits::pass_turns::Passes;
 use crate::limits::shares::{Consumer, Full, Shares};
 
 /// The longest wait for a turn, for clients without a deadline of their own. A stalled transfer is
@@ -162,6 +162,18 @@ impl Budget {
     /// Creates an empty claim for the body of a write. Such claims share a quarter of the budget.
     pub fn writing(&self, consumer: Option<Consumer>) -> Claim {
         self.0.writes.claim(consumer)
+    }
+
+    /// Counts an answered request for `dui top`.
+    #[doc(hidden)]
+    pub fn note_request(&self, client: Option<&Consumer>, bytes: usize, is_refused: bool) {
+        self.ledger().note_request(client, bytes, is_refused);
+    }
+
+    /// Counts a later part of an answer.
+    #[doc(hidden)]
+    pub fn note_bytes(&self, client: Option<&Consumer>, bytes: usize) {
+        self.ledger().note_bytes(client, bytes);
     }
 
     pub(super) fn passes(&self) -> &Passes {

@@ -9,11 +9,10 @@ use std::time::Duration;
 use dui_core::Mono;
 use serde::{Deserialize, Serialize};
 
-use super::budget::Budget;
 use super::shares::Consumer;
 use crate::clock;
 use crate::consistent::REQUEST_COST;
-use crate::managers::lock;
+use crate::mutex::lock;
 
 /// Rates cover the present period, and the one before.
 const PERIOD: Duration = Duration::from_secs(5);
@@ -52,25 +51,6 @@ struct Periods {
     previous: HashMap<Consumer, Counts>,
 }
 
-impl Budget {
-    /// Counts an answered request of `client`, with the bytes of both directions.
-    #[doc(hidden)]
-    pub fn note_request(&self, client: Option<&Consumer>, bytes: usize, is_refused: bool) {
-        self.ledger().note(client, |it| {
-            it.requests += 1;
-            it.refusals += u64::from(is_refused);
-            it.cost += REQUEST_COST;
-            it.add_bytes(bytes);
-        });
-    }
-
-    /// Counts a later part of an answer.
-    #[doc(hidden)]
-    pub fn note_bytes(&self, client: Option<&Consumer>, bytes: usize) {
-        self.ledger().note(client, |it| it.add_bytes(bytes));
-    }
-}
-
 impl Counts {
     fn add_bytes(&mut self, bytes: usize) {
         self.bytes += bytes as u64;
@@ -79,6 +59,21 @@ impl Counts {
 }
 
 impl Ledger {
+    /// Counts an answered request of `client`, with the bytes of both directions.
+    pub(super) fn note_request(&self, client: Option<&Consumer>, bytes: usize, is_refused: bool) {
+        self.note(client, |it| {
+            it.requests += 1;
+            it.refusals += u64::from(is_refused);
+            it.cost += REQUEST_COST;
+            it.add_bytes(bytes);
+        });
+    }
+
+    /// Counts a later part of an answer.
+    pub(super) fn note_bytes(&self, client: Option<&Consumer>, bytes: usize) {
+        self.note(client, |it| it.add_bytes(bytes));
+    }
+
     pub(crate) fn note(&self, client: Option<&Consumer>, count: impl FnOnce(&mut Counts)) {
         let (now, client) = (clock::mono(), client.cloned().unwrap_or(OWN_HOST));
         count(lock(&self.0).row(now, client));

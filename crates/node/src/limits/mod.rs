@@ -8,6 +8,7 @@ mod fair_queue;
 pub(crate) mod lane;
 pub(crate) mod ledger;
 pub(crate) mod pace;
+mod pass_turns;
 pub(crate) mod passes;
 pub(crate) mod peer_port;
 pub(crate) mod shares;

@@ -1,46 +1,16 @@
 //! Passes: keeps long passes over the consistent entries off the threads that serve requests.
 
-use std::collections::BTreeMap;
 use std::panic::resume_unwind;
-use std::sync::{Arc, Mutex};
 
 use dui_kv::{Answer, Error, Query, Store};
-use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 use super::budget::Budget;
 use super::shares::Consumer;
-use super::turns::Turns;
 use crate::clock;
-use crate::managers::lock;
 
 /// A query that visits at most this many versions runs on the caller's thread.
 pub(crate) const VISITS_HERE_MAX: usize = 1_000;
-/// How many passes run at a time. One client gets one less, because a pass can take seconds.
-const PASSES_MAX: usize = 4;
-
-#[derive(Debug)]
-pub(super) struct Passes {
-    all: Turns,
-    own: Mutex<BTreeMap<Consumer, Arc<Semaphore>>>,
-}
-
-impl Passes {
-    pub(super) fn new() -> Self {
-        Self {
-            all: Turns::new(PASSES_MAX as u64),
-            own: Mutex::default(),
-        }
-    }
-
-    fn of(&self, client: &Consumer) -> Arc<Semaphore> {
-        let mut own = lock(&self.own);
-        own.retain(|_, it| Arc::strong_count(it) > 1);
-        own.entry(client.clone())
-            .or_insert_with(|| Semaphore::new(PASSES_MAX - 1).into())
-            .clone()
-    }
-}
 
 impl Budget {
     /// Answers a query. A long one runs as a [`pass`](Self::pass).

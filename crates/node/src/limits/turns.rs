@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 
 use super::fair_queue::FairQueue;
 use super::shares::Consumer;
-use crate::managers::lock;
+use crate::mutex::lock;
 
 /// Clones share the room.
 #[derive(Clone, Debug)]

@@ -11,10 +11,11 @@ use dui_managers::rpc::{Operation, Request, Response};
 use dui_raft::group::{Lane, Transport};
 
 use super::serving::check_move;
-use super::state::{GroupInfo, LeaderState, LeaderStatus, ManagerRequest, Views, lock};
+use super::state::{GroupInfo, LeaderState, LeaderStatus, ManagerRequest, Views};
 use crate::event_loop::core_handle::HandleError;
 use crate::handle::Handle;
 use crate::history::NodeEvent;
+use crate::mutex::lock;
 
 /// The longest time to wait for the leader's answer to an operator's request.
 const OPERATE_MAX: Duration = Duration::from_secs(10);

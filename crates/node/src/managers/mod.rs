@@ -26,5 +26,5 @@ pub(crate) use leader::follow_leader;
 pub(crate) use raft_service::RaftService;
 pub use recover::Recovered;
 pub(crate) use runner::Runner;
-pub(crate) use state::{Copies, ManagersState, lock};
+pub(crate) use state::{Copies, ManagersState};
 pub use state::{GroupInfo, LeaderState, LeaderStatus, Views};

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use dui_core::{LeaderNews, Member, NodeId};
@@ -20,6 +20,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::view_history::ViewHistory;
 use crate::consistent::{self, Replica, Seen};
+use crate::mutex::lock;
 
 /// The maximum number of queued messages for the manager's main task.
 const INPUTS_MAX: usize = 256;
@@ -223,9 +224,4 @@ impl ManagersState {
             *why = manager.why().into();
         }
     }
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // A poisoned lock is safe to use: no code can panic while the data is partly updated.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

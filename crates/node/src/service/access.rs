@@ -17,7 +17,7 @@ use crate::handle::Handle;
 use crate::limits::lane::Claim;
 use crate::limits::passes::VISITS_HERE_MAX;
 use crate::limits::shares::Consumer;
-use crate::managers::lock;
+use crate::mutex::lock;
 
 /// The longest search for a leader, and the default timeout of a request.
 pub(super) const TIME_MAX: Duration = Duration::from_secs(5);

@@ -8,7 +8,7 @@ use dui_kv::Header;
 use tokio::sync::oneshot;
 
 use super::error::Error;
-use crate::managers::lock;
+use crate::mutex::lock;
 
 /// The credentials and the timeout, which all renewals of a call must share.
 pub(super) type Caller = (Vec<u8>, Duration);

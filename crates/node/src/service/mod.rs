@@ -33,6 +33,7 @@ mod lock;
 #[doc(hidden)]
 pub mod maintenance;
 mod reply;
+mod report;
 mod rights;
 #[doc(hidden)]
 pub mod roster;

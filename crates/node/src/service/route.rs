@@ -25,7 +25,7 @@ use super::forward::link::WINDOW_BYTES;
 use super::forward::links::{FORMER_LEADER_MAX, Path};
 use super::forward::method::{Class, Method};
 use super::forward::older::OlderCall;
-use super::incident::{Subject, Timed, brief};
+use super::incident::{Cause, SLOW, Subject, brief};
 use super::reply::Output;
 use crate::consistent::Place;
 
@@ -87,6 +87,21 @@ pub(super) enum Effect {
     /// A second execution is harmless.
     Idempotent,
     Writes,
+}
+
+/// Reports a slow request when it ends, also if its client has given up.
+struct Timed<'a, C: Call>(&'a Service, &'a C, Instant);
+
+impl<C: Call> Drop for Timed<'_, C> {
+    fn drop(&mut self) {
+        let (Self(service, call, _), took) = (&*self, self.2.elapsed());
+        let method = call.plan().0;
+        // The roster waits for all members, and the node's own tasks have no address.
+        let waits = method.is_long() || method == Method::Roster;
+        if took > SLOW && !waits && service.identity().address().is_some() {
+            service.tell(call.subject(), Cause::Slow(took));
+        }
+    }
 }
 
 impl Service {

@@ -10,7 +10,7 @@ use super::error::{Error, Limit};
 use super::rights::identity::Granted;
 use super::rights::owner::{Owner, is_marked};
 use crate::limits::shares::{Consumer, Shares};
-use crate::managers::lock;
+use crate::mutex::lock;
 
 /// The bytes of a write that the store does not show yet.
 pub(super) struct Pending(Arc<Mutex<Shares>>, Consumer, usize);

@@ -13,7 +13,7 @@ mod tokens;
 
 pub(crate) use dui_trust::join_token::TOKEN_START;
 pub(crate) use failures::{Asked, Failures};
-pub(crate) use policy::{Policy, Principal, User};
+pub(crate) use policy::{Credential, Policy, Principal, User};
 pub use prefixes::BadPrefixes;
 pub use role::{Role, UnknownRole};
 pub(crate) use tokens::LOCAL;

@@ -9,7 +9,6 @@ use dui_trust::join_token::TOKEN_START;
 
 use super::role::Role;
 use super::tokens::{Token, Tokens};
-use crate::access::users::Credential;
 use crate::exchange::refusal::Refusal;
 
 /// The clients that the client port serves.
@@ -45,6 +44,13 @@ pub(crate) struct User {
     /// The credential by which they know it.
     pub(crate) identity: Arc<Identity>,
     pub(crate) credential: Credential,
+}
+
+/// What a client has shown.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Credential {
+    Login(String),
+    Certificate(String),
 }
 
 impl PartialEq for User {

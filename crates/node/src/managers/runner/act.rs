@@ -14,7 +14,7 @@ use super::Runner;
 use super::groups::Running;
 use crate::consistent::follow_news;
 use crate::managers::lead;
-use crate::managers::state::lock;
+use crate::mutex::lock;
 
 impl Runner {
     /// Starts the Raft group of this cluster. `begins` is `true` if the group is new and has no

@@ -27,11 +27,12 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep_until};
 
 use super::loopback_lock::LoopbackLock;
-use super::state::{ManagerRequest, ManagersState, Message, lock};
+use super::state::{ManagerRequest, ManagersState, Message};
 use crate::clock;
 use crate::consistent::Seen;
 use crate::event_loop::core_handle::CoreHandle;
 use crate::history::{EventStream, History, NodeEvent, Sequenced};
+use crate::mutex::lock;
 use crate::rpc::RpcClient;
 use crate::storage::Store;
 use groups::Groups;

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use super::Runner;
 use super::damage::Damage;
-use crate::managers::state::lock;
+use crate::mutex::lock;
 
 /// How often a damaged manager looks for a leader.
 const LOOK: Duration = Duration::from_millis(100);

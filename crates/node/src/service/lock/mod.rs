@@ -4,5 +4,6 @@ pub(super) mod election;
 pub(super) mod guard;
 pub(super) mod order;
 pub(super) mod queue;
+mod reading;
 pub(super) mod rounds;
 pub(super) mod shown;

@@ -10,12 +10,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use dui_kv::{Keys, Query, RangeRequest, Record, Store, prefix_range};
+use dui_kv::{Keys, RangeRequest, Record, Store, prefix_range};
 use dui_managers::ids::ClusterId;
 
 use crate::limits::passes::VISITS_HERE_MAX;
-use crate::service::access::Service;
-use crate::service::error::Error;
 
 /// A request that reads the keys of all clients in one queue.
 pub(crate) fn places(name: &[u8]) -> RangeRequest {
@@ -65,7 +63,7 @@ impl Order {
 
     /// Updates this order with the new changes in `store`. Returns `None` if some of the needed
     /// changes are compacted, if they exceed `most`, or if it is faster to sort all keys again.
-    fn follow(&mut self, store: &Store, name: &[u8], most: usize) -> Option<()> {
+    pub(super) fn follow(&mut self, store: &Store, name: &[u8], most: usize) -> Option<()> {
         let range = places(name);
         let keys = Keys::new(&range.key, &range.range_end);
         let changes = store.changes(keys, self.revision + 1).ok()?;
@@ -122,13 +120,13 @@ struct Shared {
 }
 
 #[derive(Debug, Default)]
-struct Used {
-    cluster: Option<ClusterId>,
-    order: Order,
+pub(super) struct Used {
+    pub(super) cluster: Option<ClusterId>,
+    pub(super) order: Order,
 }
 
 impl Used {
-    fn update(&mut self, cluster: ClusterId, store: &Store, name: &[u8]) {
+    pub(super) fn update(&mut self, cluster: ClusterId, store: &Store, name: &[u8]) {
         let is_same = self.cluster.replace(cluster) == Some(cluster);
         if !is_same || self.order.follow(store, name, usize::MAX).is_none() {
             self.order = Order::of(store, name);
@@ -161,39 +159,8 @@ impl Orders {
 #[derive(Debug)]
 pub(crate) struct SharedOrder<'a> {
     orders: &'a Orders,
-    used: Arc<tokio::sync::Mutex<Used>>,
-    name: &'a [u8],
-}
-
-impl SharedOrder<'_> {
-    /// Updates the order from this node's copy of the store. Then calls `read` with the
-    /// order and that copy.
-    pub(crate) async fn read<T>(
-        &self,
-        service: &Service,
-        read: impl FnOnce(&Order, &Store) -> T,
-    ) -> Result<T, Error> {
-        let mut used = self.used.clone().lock_owned().await;
-        // Clone the store while the mutex is held. Otherwise another request could update the
-        // shared order, and the order would be newer than this clone.
-        let (cluster, store) = service.node().managers.copy().ok_or(Error::NotLeader)?;
-        if used.cluster != Some(cluster)
-            || used
-                .order
-                .follow(&store, self.name, VISITS_HERE_MAX)
-                .is_none()
-        {
-            let visits =
-                store.query_visits(&Query::Range(places(self.name)))? + used.order.places.len();
-            let (store, name) = (store.clone(), self.name.to_vec());
-            let update = move || {
-                used.update(cluster, &store, &name);
-                used
-            };
-            used = service.visiting(visits, update).await;
-        }
-        Ok(read(&used.order, &store))
-    }
+    pub(super) used: Arc<tokio::sync::Mutex<Used>>,
+    pub(super) name: &'a [u8],
 }
 
 impl Drop for SharedOrder<'_> {

@@ -4,53 +4,25 @@
 //! all members, and adds what its copy of the store says.
 
 mod holders;
+mod measure;
 pub(crate) mod pressure;
+mod rows;
 mod survey;
 
-use dui_core::NodeId;
 use dui_kv::Level;
 use dui_kv::usage::largest_prefixes;
-use serde::{Deserialize, Serialize};
 
 pub use self::pressure::Gauges;
-pub(crate) use self::survey::{Latest, answer};
+pub(crate) use self::rows::Latest;
+pub use self::rows::{Row, Top};
+pub(crate) use self::survey::answer;
 use super::access::Service;
 use super::error::Error;
 use super::forward::method::Method;
 use super::route::{Call, Effect, Needs, Plan};
-use crate::limits::shares::Consumer;
 
 const CLIENTS_MAX: usize = 100;
 const PREFIXES_MAX: usize = 10;
-
-/// Nodes send these types as JSON.
-#[derive(Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Top {
-    /// The costliest first.
-    pub clients: Vec<Row>,
-    /// Each with its keys and bytes.
-    pub prefixes: Vec<(Vec<u8>, u64, u64)>,
-    /// How many live members have not answered.
-    pub silent: u64,
-}
-
-/// The fractions are rates for a second.
-#[derive(Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Row {
-    pub kind: String,
-    pub name: String,
-    pub requests: f32,
-    pub bytes: f32,
-    /// Roughly microseconds.
-    pub cost: f32,
-    pub refusals: f32,
-    pub watches: u64,
-    pub leases: u64,
-    pub stored_bytes: Option<u64>,
-    pub quota_bytes: Option<u64>,
-}
 
 #[derive(Clone)]
 pub(super) struct Ask;
@@ -90,22 +62,5 @@ impl Call for Ask {
         top.prefixes
             .extend(largest.map(|it| (it.prefix, it.keys, it.bytes)));
         serde_json::to_vec(&top).map_err(Error::internal)
-    }
-}
-
-/// The kind of a client, and its name for people.
-fn described(
-    client: &Consumer,
-    name_of: impl Fn(NodeId) -> Option<String>,
-) -> (&'static str, String) {
-    match client {
-        Consumer::Host(ip) => ("address", ip.to_string()),
-        Consumer::Named(name) => match name.split_once(':') {
-            Some(("user", user)) => ("user", user.into()),
-            Some(("node", id)) if let Ok(node) = id.parse() => {
-                ("node", name_of(node).unwrap_or_else(|| id.into()))
-            }
-            _ => ("token", name.to_string()),
-        },
     }
 }

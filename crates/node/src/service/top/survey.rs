@@ -8,11 +8,10 @@ use dui_core::{MemberState, Role};
 use dui_kv::usage::{bytes_of, some_leases};
 use dui_kv::{Level, Store};
 use serde::{Deserialize, Serialize};
-use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use super::holders::{SAMPLES, holders};
-use super::{Row, Top, described};
+use super::rows::{Row, Top, described};
 use crate::handle::Handle;
 use crate::limits::ledger::{OWN_HOST, Rates};
 use crate::limits::shares::Consumer;
@@ -27,9 +26,6 @@ const TIME: Duration = Duration::from_secs(2);
 const FRESH_FOR: Duration = Duration::from_secs(1);
 const FRESH_PER_MEMBER: Duration = Duration::from_millis(10);
 const ROWS_MAX: usize = 1_024;
-
-/// The latest survey, and until when it counts.
-pub(crate) type Latest = Arc<Mutex<Option<(Instant, Top)>>>;
 
 /// One client at one node. An answer has a line of JSON for each.
 #[derive(Default, Serialize, Deserialize)]

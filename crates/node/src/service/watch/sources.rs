@@ -11,7 +11,7 @@ use std::time::Duration;
 use dui_core::NodeId;
 use tokio::time::Instant;
 
-use crate::managers::lock;
+use crate::mutex::lock;
 
 #[derive(Default)]
 pub(crate) struct Sources {

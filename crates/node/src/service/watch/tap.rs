@@ -13,7 +13,7 @@ use futures_util::StreamExt;
 use tokio::sync::Notify;
 
 use super::messages::Watched;
-use crate::managers::lock;
+use crate::mutex::lock;
 use crate::service::error::Error;
 use crate::service::forward::older::Items;
 

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, Weak};
 
 use super::tap::Tap;
-use crate::managers::lock;
+use crate::mutex::lock;
 
 /// The credentials of a watch, and its encoded request without the start revision.
 type Key = (Vec<u8>, Vec<u8>);
