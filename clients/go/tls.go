@@ -60,10 +60,10 @@ func newHTTP(config *tls.Config) *http.Client {
 	dialer := &net.Dialer{Timeout: DefaultTimeout}
 	transport := &http.Transport{
 		DialContext:         dialer.DialContext,
-		MaxIdleConnsPerHost: 64,
+		DialTLSContext:      (&handshakes{config: config}).dial,
+		MaxIdleConnsPerHost: 256,
 		IdleConnTimeout:     20 * time.Second,
 		TLSClientConfig:     config,
-		TLSHandshakeTimeout: DefaultTimeout,
 		// Do not use the proxy of the environment, because it may not reach the nodes.
 		Proxy: nil,
 	}
