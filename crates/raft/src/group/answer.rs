@@ -26,6 +26,8 @@ use crate::types::{LogId, SnapshotMeta, Types, Vote};
 
 /// How long an append request waits for the requests that it has overtaken.
 const OVERTAKEN_MAX: Duration = Duration::from_secs(1);
+/// The leader is told of a sync that has lasted longer.
+const SLOW_SYNC: Duration = Duration::from_millis(200);
 /// How long a part of a snapshot waits for an installation that is under way.
 const INSTALLING_MAX: Duration = Duration::from_secs(5);
 
@@ -49,6 +51,7 @@ impl Group {
             Err(why) => Response::refused("bad_fragment", why).encode(),
         };
         reply.report = Some(self.report());
+        reply.is_syncing = self.store.log.waited() > SLOW_SYNC;
         reply.held_us = Some(arrived.elapsed().as_micros() as u64);
         reply.after(response)
     }

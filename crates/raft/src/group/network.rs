@@ -141,6 +141,7 @@ mod tests {
     use tokio::sync::watch;
 
     use super::super::probes::tests::request;
+    use super::super::transfer::SYNCING_MAX;
     use super::*;
     use crate::rpc::AppendEntriesResponse;
     use crate::state_machine::Agreed;
@@ -240,7 +241,10 @@ mod tests {
                 append(&mut link, request(3, &[])).await;
             }
             let limits = follower.0.lock().unwrap().clone();
-            assert_eq!(limits, [Duration::from_millis(limit_ms), HEARTBEAT]);
+            assert_eq!(
+                limits,
+                [Duration::from_millis(limit_ms) + SYNCING_MAX, HEARTBEAT]
+            );
         }
     }
 }

@@ -32,6 +32,8 @@ struct Peer {
     acknowledged: Option<(Vote, u64)>,
     /// `None` unless its latest response has shown that it takes several requests at once.
     window: Option<Window>,
+    /// When it last said that it waits for its disk.
+    syncing: Option<Instant>,
 }
 
 impl Peers {
@@ -64,6 +66,10 @@ impl Peers {
         }
     }
 
+    pub(super) fn syncing(&self, id: NodeId) -> Option<Instant> {
+        self.with(id, |peer| peer.syncing)
+    }
+
     pub(super) fn window(&self, id: NodeId) -> Option<Window> {
         self.with(id, |peer| peer.window)
     }
@@ -76,6 +82,7 @@ impl Peers {
         let report = reply.report;
         self.with(id, |peer| {
             peer.window = reply.held_us.map(|_| peer.window.unwrap_or_default());
+            peer.syncing = reply.is_syncing.then(Instant::now).or(peer.syncing);
             peer.report = report.map(|report| (Instant::now(), report));
             // A manager that stops announcing its version has returned to an older binary.
             let probed = peer.newest.filter(|it| *it < ClusterVersion::ANNOUNCED);

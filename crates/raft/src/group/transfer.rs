@@ -25,6 +25,8 @@ const FLIGHTS_MAX: usize = 56;
 /// A request gets at least this time for each byte, which is enough at 1 Mbit/s. That matters for
 /// an older manager, which takes no fragments.
 const BYTE_TIME: Duration = Duration::from_micros(9);
+/// A request gets at most this much more time while the receiver says that it waits for its disk.
+pub(super) const SYNCING_MAX: Duration = Duration::from_secs(8);
 
 /// The response to a flight, and the time that it took.
 type Arrival = (Result<Vec<u8>, Unreached>, Duration);
@@ -118,8 +120,20 @@ impl<'a> Transfer<'a> {
         let Some(oldest) = self.flights.front() else {
             return std::future::pending().await;
         };
-        let arrival = timeout_at(self.progressed + oldest.patience, self.arrivals.next()).await;
         let (peers, to) = (&self.link.network.peers, self.link.to);
+        let arrival = loop {
+            let arrival = timeout_at(self.progressed + oldest.patience, self.arrivals.next()).await;
+            match arrival {
+                // Each new attempt would bring new records, and so be too late again.
+                Err(_)
+                    if let Some(at) = peers.syncing(to)
+                        && at > self.progressed =>
+                {
+                    self.progressed = at
+                }
+                _ => break arrival,
+            }
+        };
         let (bytes, took, flight) = match (arrival, self.flights.pop_front()) {
             (Ok(Some((Ok(bytes), took))), Some(flight)) => (bytes, took, flight),
             (failure, _) => {
@@ -162,7 +176,7 @@ impl<'a> Transfer<'a> {
             ends_call,
         });
         // The transport must not give up while the requests ahead of this one make progress.
-        let limit = self.flights.iter().map(|it| it.patience).sum();
+        let limit = self.flights.iter().map(|it| it.patience).sum::<Duration>() + SYNCING_MAX;
         let Link { network, to, lane } = self.link;
         let calling = network.transport.call(*to, *lane, request, limit);
         let arrival = async move { (calling.await, began.elapsed()) };

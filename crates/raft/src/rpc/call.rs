@@ -237,6 +237,9 @@ pub(crate) struct Reply {
     /// Whether the request was a fragment, and its call lacks others.
     #[prost(bool, tag = "71")]
     pub(crate) is_incomplete: bool,
+    /// Whether the manager waits for a slow disk, and so owes answers.
+    #[prost(bool, tag = "72")]
+    pub(crate) is_syncing: bool,
 }
 
 impl Reply {
