@@ -10,7 +10,7 @@ use dui_client::Code;
 use dui_etcd::{ClientPort, Etcd, Handled, Login};
 use dui_node::service::incident::Incident;
 use dui_node::service::{Doorkeeper, Granted, Identity, Service};
-use dui_node::{Budget, Consumer, Full, Handle, HandleError, LeaveOutcome, Shares};
+use dui_node::{Budget, Consumer, Full, Handle, HandleError, LeaveOutcome, Shares, Turn, Turns};
 use dui_services::Services;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep_until};
@@ -28,6 +28,8 @@ use crate::server::tls::Tls;
 use crate::trust::state::{Enrolment, Sources, Trust};
 use crate::wakers::Wakers;
 
+/// A batch of shared writes waits while the main loop has this many to do.
+const BATCHED_WRITES_MAX: u64 = 2_000;
 /// The default limit for open event streams. To change the limit, use [`App::with_watchers`]. Each
 /// stream needs a connection and a few kilobytes. A dashboard needs one stream.
 pub const WATCHERS_MAX: usize = 256;
@@ -89,6 +91,7 @@ struct Shared {
     trust: Trust,
     users: Users,
     reviews: Reviews,
+    batches: Turns,
     rates: Option<Rates>,
     requests: Requests,
     handled: Handled,
@@ -131,6 +134,7 @@ impl App {
             trust: Trust::default(),
             users: Users::default(),
             reviews: Reviews::default(),
+            batches: Turns::new(BATCHED_WRITES_MAX),
             rates: settings.requests_per_second.map(Rates::new),
             requests: Requests::default(),
             handled: Handled::default(),
@@ -172,6 +176,11 @@ impl App {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> T {
         self.handle().budget().pass_for(self.2.as_ref(), work).await
+    }
+
+    /// Waits until this client may hand so many shared writes to the main loop.
+    pub(crate) async fn batch_turn(&self, writes: usize) -> Turn {
+        self.0.batches.take(self.2.clone(), writes as u64).await
     }
 
     /// The client of the request. Outside of a handler there is none, and it has no rights.

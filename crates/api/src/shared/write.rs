@@ -14,7 +14,7 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use crate::app::App;
-use crate::exchange::ask::ask_within;
+use crate::exchange::ask::{ask, ask_within};
 use crate::exchange::extract::Query;
 use crate::exchange::refusal::Refusal;
 
@@ -114,7 +114,19 @@ pub(crate) async fn write(
     options: Options,
 ) -> Result<Vec<WriteResult>, Refusal> {
     let Options { acks, timeout, .. } = options;
-    ask_within(timeout + MARGIN, app.handle().write(writes, acks, timeout)).await
+    // The main loop is first come, first served. So it gets few batches at a time.
+    let turn = match writes.len() {
+        ..=1 => None,
+        count => Some(app.batch_turn(count).await),
+    };
+    let taken = async {
+        if let Some(_turn) = turn {
+            // The loop answers in order. The turn must not last until other nodes have confirmed.
+            _ = Box::pin(ask(app.handle().this())).await;
+        }
+    };
+    let written = ask_within(timeout + MARGIN, app.handle().write(writes, acks, timeout));
+    futures_util::future::join(written, taken).await.0
 }
 
 /// Returns a refusal if the request has a condition, such as `If-Match`. Shared entries do not
