@@ -9,7 +9,7 @@ use axum::Router;
 use axum::extract::{Request, State};
 use axum::handler::Handler;
 use axum::http::{Method, Uri};
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, delete, get, post, put};
 use dui_client::Code;
 use dui_kv::Limits;
@@ -324,8 +324,8 @@ async fn root() -> &'static str {
     get, path = "/openapi.json", operation_id = "getOpenapi", tag = "meta",
     responses((status = 200, description = "OpenAPI 3.1", content_type = "application/json"), Always)
 )]
-async fn openapi() -> Json<utoipa::openapi::OpenApi> {
-    Json(document())
+async fn openapi(State(app): State<App>) -> Response {
+    app.pass(|| Json(document()).into_response()).await
 }
 
 /// Generates the OpenAPI document. The document is not cached, because requests for it

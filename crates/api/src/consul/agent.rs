@@ -34,15 +34,21 @@ pub(crate) async fn this(asked: Asked) -> Answer {
 }
 
 pub(crate) async fn members(asked: Asked) -> Answer {
-    let services = asked.reader.app.services()?;
-    let nodes = services.read(|catalog| catalog.nodes().cloned().collect::<Vec<_>>())?;
-    let members: Value = nodes.iter().map(|it| asked.json.member(it)).collect();
-    Ok(Json(members).into_response())
+    let answer = move |asked: Asked| {
+        let services = asked.reader.app.services()?;
+        let nodes = services.read(|catalog| catalog.nodes().cloned().collect::<Vec<_>>())?;
+        let members: Value = nodes.iter().map(|it| asked.json.member(it)).collect();
+        Ok(Json(members).into_response())
+    };
+    asked.in_pass(answer).await
 }
 
 pub(crate) async fn services(asked: Asked) -> Answer {
-    let (_, all) = own(&asked.reader, |_| true)?;
-    Ok(Json(json::by("ID", all.iter().map(|it| asked.json.service(it)))).into_response())
+    let answer = move |asked: Asked| {
+        let (_, all) = own(&asked.reader, |_| true)?;
+        Ok(Json(json::by("ID", all.iter().map(|it| asked.json.service(it)))).into_response())
+    };
+    asked.in_pass(answer).await
 }
 
 pub(crate) async fn service(asked: Asked) -> Answer {
@@ -57,19 +63,22 @@ pub(crate) async fn health_by_id(asked: Asked, headers: HeaderMap) -> Answer {
 }
 
 pub(crate) async fn health_by_name(asked: Asked, headers: HeaderMap) -> Answer {
-    let (node, all) = own(&asked.reader, |it| {
-        it.name.eq_ignore_ascii_case(asked.last())
-    })?;
-    let worst = all
-        .iter()
-        .min_by_key(|it| it.status())
-        .ok_or_else(unknown)?;
-    Ok(judged(
-        &asked,
-        &headers,
-        worst,
-        all.iter().map(|it| health(&asked, &node, it)).collect(),
-    ))
+    let answer = move |asked: Asked| {
+        let (node, all) = own(&asked.reader, |it| {
+            it.name.eq_ignore_ascii_case(asked.last())
+        })?;
+        let worst = all
+            .iter()
+            .min_by_key(|it| it.status())
+            .ok_or_else(unknown)?;
+        Ok(judged(
+            &asked,
+            &headers,
+            worst,
+            all.iter().map(|it| health(&asked, &node, it)).collect(),
+        ))
+    };
+    asked.in_pass(answer).await
 }
 
 pub(crate) async fn leader(asked: Asked) -> Answer {

@@ -14,14 +14,17 @@ use crate::services::access::{check, check_owned};
 use crate::services::reader::Reader;
 
 pub(crate) async fn list(asked: Asked) -> Answer {
-    let (node, all) = own(&asked.reader, |_| true)?;
-    let of_node = asked.reader.app.services()?.read_own(|owner, _| {
-        let mut all: Vec<_> = owner.checks_of_node().collect();
-        all.iter_mut().for_each(|it| owner.unhold(it));
-        json::checks_of_node(&node, &all, owner.maintenance())
-    })?;
-    let checks = all.iter().flat_map(|it| json::checks(&node, it));
-    Ok(Json(json::by("CheckID", checks.chain(of_node))).into_response())
+    let answer = move |asked: Asked| {
+        let (node, all) = own(&asked.reader, |_| true)?;
+        let of_node = asked.reader.app.services()?.read_own(|owner, _| {
+            let mut all: Vec<_> = owner.checks_of_node().collect();
+            all.iter_mut().for_each(|it| owner.unhold(it));
+            json::checks_of_node(&node, &all, owner.maintenance())
+        })?;
+        let checks = all.iter().flat_map(|it| json::checks(&node, it));
+        Ok(Json(json::by("CheckID", checks.chain(of_node))).into_response())
+    };
+    asked.in_pass(answer).await
 }
 
 pub(crate) async fn register(asked: Asked, body: Sent) -> Result<(), Failure> {

@@ -55,6 +55,11 @@ impl FromRequestParts<App> for Asked {
 }
 
 impl Asked {
+    /// Answers on another thread, because a list of all instances or members takes milliseconds.
+    async fn in_pass(self, answer: impl FnOnce(Self) -> Answer + Send + 'static) -> Answer {
+        self.reader.app.clone().pass(move || answer(self)).await
+    }
+
     fn last(&self) -> &str {
         self.last.as_deref().unwrap_or_default()
     }
