@@ -30,9 +30,12 @@ class Port:
     def __init__(self, town: Hosts, place: int, token: str) -> None:
         self.host, self.tls, self.token = town.address(place), town.tls, token
 
+    def headers(self) -> str:
+        return f"Host: {self.host}\r\nAuthorization: Bearer {self.token}\r\nContent-Length: 0\r\n"
+
     async def send(self, method: str, path: str, header: str = "") -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         reader, writer = await asyncio.open_connection(self.host, PORT, ssl=self.tls)
-        header += f"Host: {self.host}\r\nAuthorization: Bearer {self.token}\r\nContent-Length: 0\r\n"
+        header += self.headers()
         writer.write(f"{method} {path} HTTP/1.0\r\n{header}\r\n".encode())
         return reader, writer
 
@@ -58,6 +61,7 @@ class Client:
 
     def __init__(self, port: Port) -> None:
         self.port, self.lease, self.events, self.tasks = port, "", b"", []
+        self.slowest_s = 0.0
 
     async def begin(self) -> None:
         self.lease = json.loads(await self.port.insist("POST", f"/v1/leases?ttl={TTL_S}s"))["id"]
@@ -71,8 +75,21 @@ class Client:
         return b"".join(re.findall(rb"^id: (.*)$", self.events, re.MULTILINE)[-1:]).decode()
 
     async def renew(self) -> None:
-        while (status := (await self.port.ask("PUT", f"/v1/leases/{self.lease}"))[0]) != 404:
-            await asyncio.sleep(TTL_S / 3 if status == 200 else 0.5)
+        """Keeps its connection, like dui's clients. This one process could not shake hands for all renewals."""
+        port, status = self.port, 0
+        request = f"PUT /v1/leases/{self.lease} HTTP/1.1\r\n{port.headers()}\r\n".encode()
+        while status != 404:
+            with contextlib.suppress(OSError, asyncio.IncompleteReadError):
+                reader, writer = await asyncio.open_connection(port.host, PORT, ssl=port.tls)
+                while status != 404:
+                    sent = time.monotonic()
+                    writer.write(request)
+                    head = await reader.readuntil(b"\r\n\r\n")
+                    await reader.readexactly(int(re.search(rb"content-length: (\d+)", head)[1]))
+                    status, took = int(head.split()[1]), time.monotonic() - sent
+                    self.slowest_s = max(self.slowest_s, took)
+                    await asyncio.sleep(TTL_S / 3 - took if status == 200 else 0.5)
+            await asyncio.sleep(0.5)
 
     async def watch(self) -> None:
         """A stream ends with its leader. The watch goes on from its last event, as in dui's clients."""
@@ -94,6 +111,7 @@ async def judge(show: verdict.Show, town: Hosts, manager: Port, clients: list[Cl
     kept = sum(it.lease in leases for it in clients)
     told = sum(it.events.count(f'"news/{key}"'.encode()) == 1 for it in clients)
     show.must(kept == len(clients), f"{key}: {kept} of {len(clients)} leases live")
+    show.say(f"     the slowest renewal so far took {max(it.slowest_s for it in clients):.1f} s")
     show.must(told == len(clients), f"{key}: {told} of {len(clients)} watches have reported a write once")
     conditions = [it["name"] for it in json.loads(await manager.insist("GET", "/v1/health"))["conditions"]]
     memory = max(memory_mib(it.process.pid) for it in town.managers if it.process.exit is None)
