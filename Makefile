@@ -18,7 +18,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := run
-.PHONY: run check test test-all release-check install fuzz fmt clippy deny heavy alone binary network go python docker docs tools static image image-files deb tarball dist manifests stripped deploy-test docs-site pages \
+.PHONY: run check test test-all release-check install fuzz fmt clippy deny heavy alone binary network neighbours go python docker docs tools static image image-files deb tarball dist manifests stripped deploy-test docs-site pages \
 	mistakes loopback beside-heavy beside-stories copies copies-ui ui lint harness checker compat soak bench results
 
 FUZZ_SECONDS ?= 60
@@ -55,6 +55,7 @@ test:
 test-all: tools manifests fmt lint harness test
 	@$(AT_ONCE) heavy loopback beside-heavy
 	@$(AT_ONCE) alone network copies-ui docker beside-stories
+	@$(IN_TURN) neighbours
 
 # These steps must not wait for the lock of cargo to learn that their binaries are built.
 SUBMAKE = $(MAKE) --no-print-directory --old-file=binary
@@ -133,6 +134,10 @@ network: binary
 	@python3 -m tests.etcd.same_answers
 	@python3 -m tests.services.stories
 	@python3 -m tests.services.key_stories
+
+# Busy clients, which fill the machine.
+neighbours: binary
+	@python3 -m tests.neighbours.stories
 
 # The dashboard in Chromium, behind nginx, and in Firefox.
 ui: binary

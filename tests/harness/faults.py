@@ -250,14 +250,21 @@ def cut_one_way(town):
 
 
 @contextlib.contextmanager
+def slow_syncs(stage, pids, delay_us):
+    calls = "fsync,fdatasync"
+    slower = [stage.spawn([shutil.which("strace"), "-f", "-p", pid, "-o", "/dev/null", "-e", f"trace={calls}",
+                           "-e", f"inject={calls}:delay_enter={delay_us}"]) for pid in pids]
+    yield
+    for process in slower:
+        process.signal(signal.SIGINT)
+        process.wait(10)
+
+
+@contextlib.contextmanager
 def slow_disk(town):
     node = town.victim()
-    calls = "fsync,fdatasync"
-    slower = town.show.spawn([shutil.which("strace"), "-f", "-p", node.process.pid, "-o", "/dev/null",
-                              "-e", f"trace={calls}", "-e", f"inject={calls}:delay_enter={SYNC_US}"])
-    yield f"each sync of {name_of(node)} takes {SYNC_US // 1000} ms longer"
-    slower.signal(signal.SIGINT)
-    slower.wait(10)
+    with slow_syncs(town.show, [node.process.pid], SYNC_US):
+        yield f"each sync of {name_of(node)} takes {SYNC_US // 1000} ms longer"
 
 
 @contextlib.contextmanager
@@ -320,11 +327,11 @@ def parts(whole, most):
         whole -= most
 
 
-def play(town, seconds):
+def play(town, seconds, more=()):
     """Causes one fault after another for this time. At the end, everything is repaired."""
     begun = time.monotonic()
     while time.monotonic() < begun + seconds:
-        with town.chance.choice(ALL)(town) as what:
+        with town.chance.choice([*ALL, *more])(town) as what:
             town.show.say(f"     {time.monotonic() - town.begun:6.1f} s: {what}")
             lab.pause(town.chance.uniform(0.5, 8))
         lab.pause(town.chance.uniform(0, 4))

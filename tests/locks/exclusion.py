@@ -2,7 +2,8 @@
 
 They are `dui lock`, `etcdctl lock`, the examples `lock` of the clients for Go and Python, python-etcd3, and sessions of
 Consul's API. The first four kinds share a lock, and each of the last two has its own.
-There are five managers and a worker, on hosts of their own, and the faults of `linearizable`.
+There are five managers and a worker, on hosts of their own, and the faults of `linearizable`. A further
+fault is a busy client, at times while all disks are very slow.
 Each process that gets the lock runs `holder.py`, which writes to a store. Some processes are stopped for longer than
 their lock lives, and some are killed.
 
@@ -13,13 +14,16 @@ otherwise the show would prove nothing. A holder whose session outlives its writ
 """
 
 import collections
+import contextlib
+import json
 import os
 import random
 import shutil
 import signal
 import typing
 
-from tests.harness import faults, lab, net, nodes, stores, verdict
+from tests.harness import busy, faults, lab, net, nodes, stores, verdict
+from tests.harness.access import Access
 
 MINUTES = verdict.amount("SOAK_MINUTES", 30)
 # The show prints its results so far each time after this many minutes.
@@ -61,6 +65,7 @@ def main(show):
         turns = stores.Running(show, taking).result(2 * FIRST_S)
         show.judge("a lock that is released belongs to the next one after", turns["free_ms"], "ms",
                    worst_max=FREE_MS_MAX)
+        crowded = busy_faults(town)
         files = {kind: show.dir / OWN_STORES.get(kind, "store") for kind in kinds}
         kinds_at = {file: [kind for kind in kinds if files[kind] == file] for file in files.values()}
         for file in kinds_at:
@@ -73,7 +78,7 @@ def main(show):
         try:
             wait_for_first(show, files)
             for part in faults.parts(MINUTES, PART_MINUTES):
-                faults.play(town, part * 60)
+                faults.play(town, part * 60, crowded)
                 for file in kinds_at:
                     show.say(f"     {file.name}: {len(written(file)):,} writes so far, "
                              f"{len(late(accepted(written(file))))} of them after one of a later holder")
@@ -83,6 +88,29 @@ def main(show):
     for file, users in kinds_at.items():
         judge(show, file, users)
     judge_sessions(show, files["consul"])
+
+
+def busy_faults(town):
+    """Gives a token many keys. Returns the faults in which it compares them in a loop."""
+    node = town.cluster.live[0]
+    made = node.post("/v1/tokens", json.dumps({"name": "batch", "role": "write", "prefixes": ["batch/"]}))
+    access, places = Access(node.host.access.ca, made["token"]), [f"{it.ip}:{faults.PORT}" for it in town.hosts]
+    busy.fill(lambda method, request: node.post(f"/v3/{method}", json.dumps(request)), 20_000)
+
+    @contextlib.contextmanager
+    def busy_client(_):
+        with town.hosts[-1].entered():
+            flood = busy.flood(town.show, access, places, busy.COMPARING, 200)
+        yield "a client is busy"
+        town.show.say(f"     its answers: {flood.report()['answers']}")
+        flood.end()
+
+    @contextlib.contextmanager
+    def on_slow_disks(_):
+        with faults.slow_syncs(town.show, [it.process.pid for it in town.managers()], 1_800_000), busy_client(town):
+            yield "a client is busy, and each sync takes 1.8 s"
+
+    return busy_client, on_slow_disks
 
 
 def lockers(show):

@@ -1,0 +1,104 @@
+"""Stories of busy and greedy clients. They fill the machine, so no other test should run meanwhile.
+
+python3 -m tests.neighbours.stories [TEST…]
+"""
+
+import concurrent.futures
+import json
+import pathlib
+import shutil
+import time
+import unittest
+
+from tests.harness import busy, faults, lab, net, story
+from tests.harness.scales import memory_mib
+from tests.neighbours import neighbours
+from tests.neighbours.scene import PATIENCE_S, Quiet, Scene
+
+
+class Neighbours(unittest.TestCase):
+    def setUp(self):
+        lab.enter_namespace()
+        self.stage = lab.Stage("neighbours", story.binary())
+        self.addCleanup(shutil.rmtree, self.stage.dir, ignore_errors=True)
+        self.addCleanup(self.stage.end_processes)
+
+    def quiet(self, scene):
+        quiet = Quiet(scene)
+        self.addCleanup(quiet.end)
+        return quiet
+
+    def test_a_busy_client_harms_no_other_and_is_found(self):
+        scene = Scene(self.stage)
+        scene.fill(30_000)
+        quiet = self.quiet(scene)
+        for route, connections in ("GRPC /etcdserverpb.KV/Txn", 200), ("PUT /v1/kv/{*key}", 30):
+            neighbours.play(scene, quiet, route, connections)
+        top = scene.top()
+        self.assertRegex(top["clients"][0]["name"], "^batch")
+        self.assertEqual(top["prefixes"][0]["prefix"], "batch/")
+        own = scene.top(access=quiet.access)
+        self.assertEqual([(it["name"], it["watches"]) for it in own["clients"]], [("quiet", 1)])
+        self.assertGreaterEqual(own["clients"][0]["leases"], 3)
+        self.assertNotIn("batch", json.dumps(own))
+
+    def test_locks_outlive_slow_disks_and_the_log_names_a_slow_request(self):
+        scene = Scene(self.stage)
+        quiet = self.quiet(scene)
+        with faults.slow_syncs(self.stage, [it.pid for it in scene.members], 1_800_000):
+            end = time.monotonic() + 15
+            net.wait_for("more than a time to live", lambda: quiet.check() and time.monotonic() > end, PATIENCE_S)
+        self.assertRegex(scene.logged(event="request_slow", principal="quiet")["operation"], "Put|Renew")
+
+    def test_no_token_passes_its_quota_or_fills_the_store(self):
+        scene = Scene(self.stage, "--quota-bytes", "4MiB")
+        small, greedy = scene.token("small", "small/", "--quota", "100KiB"), scene.token("greedy", "greedy/")
+        scene.logged(event="audit", principal="harness", created="write:small")
+
+        def refusal(access, path, size):
+            answers = (scene.send(access, "PUT", f"{path}/{size}-{number}", b"v" * size) for number in range(200))
+            return next(f"{status} {text.decode()}" for status, text in answers if status >= 300)
+
+        self.assertRegex(refusal(small, "/v1/consistent/small", 9_000), "^507 .*--quota is 102400")
+        self.assertRegex(refusal(small, "/v1/kv/small", 9_001), "^500 .*--quota is 102400")
+        for place in scene.everywhere:
+            _, text = scene.send(small, "POST", "/v3/kv/put", json.dumps(busy.put("small/etcd", 9_000)), place)
+            self.assertRegex(text.decode(), "database space exceeded.*--quota is 102400")
+        scene.condition("token_nearly_full", "small")
+        self.assertGreater(max(scene.metric("dui_token_quota_ratio")), 0.9)
+        scene.logged(event="request_limited", principal="small", operation="Put", key="small/9000-11")
+        scene.json(small, "DELETE", "/v1/consistent/small/9000-0")
+        scene.json(small, "PUT", "/v1/consistent/small/again", b"v" * 9_000)
+        self.assertRegex(refusal(small, "/v1/consistent/greedy", 1), "^403")
+        scene.logged(event="auth_failed", principal="small", operation="Put", key="greedy/1-0")
+
+        for size in 200_000, 10_000, 500:
+            self.assertRegex(refusal(greedy, "/v1/consistent/greedy", size), "^507 .*kept for other clients")
+        scene.condition("store_nearly_full", "the token greedy")
+        self.assertNotIn("greedy", json.dumps(scene.json(small, "GET", "/v1/health")))
+        self.quiet(scene).check()
+
+    def test_large_listings_need_little_memory_and_pass_a_thin_link(self):
+        scene = Scene(self.stage)
+        scene.fill(700, size=10_000)
+        scene.fill(300, size=10_000, prefix="batch/some/")
+
+        def listed(prefix):
+            return len(scene.json(scene.access, "GET", f"/v1/kv/{prefix}?recurse"))
+
+        pids = [scene.members[scene.leader()].pid, scene.working.pid]
+        before = [memory_mib(pid) for pid in pids]
+        for pid in pids:
+            pathlib.Path(f"/proc/{pid}/clear_refs").write_text("5")
+        with concurrent.futures.ThreadPoolExecutor(8) as pool:
+            self.assertEqual(list(pool.map(listed, ["batch/"] * 8)), [1_000] * 8)
+        for pid, mib in zip(pids, before, strict=True):
+            self.assertLess(memory_mib(pid, "VmHWM") - mib, 60, "the answers have 80 MB")
+        # The answer passes the link twice: to the worker, and to the client.
+        net.sh("ip", "link", "set", "lo", "mtu", "1500")
+        net.sh("tc", "qdisc", "add", "dev", "lo", "root", "tbf", "rate", "4mbit", "burst", "16kb", "latency", "50ms")
+        self.assertEqual(listed("batch/some/"), 300)
+
+
+if __name__ == "__main__":
+    unittest.main()
