@@ -6,7 +6,10 @@
 //! has no limit.
 
 use std::collections::VecDeque;
-use std::sync::atomic::Ordering;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesOrdered, StreamExt};
@@ -42,6 +45,8 @@ pub(super) struct Transfer<'a> {
     flights: VecDeque<Flight>,
     arrivals: FuturesOrdered<BoxFuture<'static, Arrival>>,
     bytes: usize,
+    /// The part of `bytes` whose responses have come, and wait behind an older flight.
+    answered: Arc<AtomicUsize>,
     /// The response to the oldest call. It comes with the fragment that arrives last.
     response: Option<Response>,
 }
@@ -65,6 +70,7 @@ impl<'a> Transfer<'a> {
             flights: VecDeque::new(),
             arrivals: FuturesOrdered::new(),
             bytes: 0,
+            answered: Arc::default(),
             response: None,
         }
     }
@@ -90,7 +96,23 @@ impl<'a> Transfer<'a> {
     }
 
     fn is_open(&self) -> bool {
-        self.flights.len() < FLIGHTS_MAX && self.window().is_none_or(|it| self.bytes < it.bytes())
+        let on_link = self.bytes - self.overtaking();
+        self.flights.len() < FLIGHTS_MAX && self.window().is_none_or(|it| on_link < it.bytes())
+    }
+
+    /// The bytes that have arrived while an older call waits for a slow disk. If they filled the
+    /// window, a large record and all behind it would miss the next sync.
+    fn overtaking(&self) -> usize {
+        let is_slow = || {
+            self.link
+                .network
+                .peers
+                .syncing(self.link.to)
+                .is_some_and(|at| at.elapsed() < SYNCING_MAX)
+        };
+        Some(self.answered.load(Ordering::Relaxed))
+            .filter(|it| *it > 0 && is_slow())
+            .unwrap_or(0)
     }
 
     fn fragment_bytes(&self) -> usize {
@@ -107,7 +129,7 @@ impl<'a> Transfer<'a> {
         self.unsent = Some(Cutter::new(number, call));
     }
 
-    /// Waits for the next response. Returns `None` if the oldest call has further fragments. This
+    /// Waits for the next response. Returns `None` if the oldest call is not complete yet. This
     /// future can be dropped without a loss. After an error, the transfer is of no further use.
     pub(super) async fn advance(&mut self) -> RpcResult<Option<Response>> {
         while self.is_open()
@@ -117,13 +139,20 @@ impl<'a> Transfer<'a> {
             self.launch(fragment.encoded(self.link.network.cluster), rest.is_none());
             self.unsent = rest;
         }
-        let Some(oldest) = self.flights.front() else {
+        let Some(patience) = self.flights.front().map(|it| it.patience) else {
             return std::future::pending().await;
         };
         let (peers, to) = (&self.link.network.peers, self.link.to);
         let arrival = loop {
-            let arrival = timeout_at(self.progressed + oldest.patience, self.arrivals.next()).await;
+            let (end, overtaking) = (self.progressed + patience, self.overtaking());
+            let next = poll_fn(|cx| match self.arrivals.poll_next_unpin(cx) {
+                Poll::Pending if self.overtaking() > overtaking => Poll::Ready(None),
+                polled => polled,
+            });
+            let arrival = timeout_at(end, next).await;
             match arrival {
+                // The window may have room again.
+                Ok(None) => return Ok(None),
                 // Each new attempt would bring new records, and so be too late again.
                 Err(_)
                     if let Some(at) = peers.syncing(to)
@@ -146,6 +175,7 @@ impl<'a> Transfer<'a> {
         };
         self.progressed = Instant::now();
         self.bytes -= flight.bytes;
+        self.answered.fetch_sub(flight.bytes, Ordering::Relaxed);
         let reply = self.link.hear(&bytes);
         if let Some(held_us) = reply.held_us {
             let delay = took.saturating_sub(Duration::from_micros(held_us));
@@ -179,7 +209,12 @@ impl<'a> Transfer<'a> {
         let limit = self.flights.iter().map(|it| it.patience).sum::<Duration>() + SYNCING_MAX;
         let Link { network, to, lane } = self.link;
         let calling = network.transport.call(*to, *lane, request, limit);
-        let arrival = async move { (calling.await, began.elapsed()) };
+        let answered = self.answered.clone();
+        let arrival = async move {
+            let response = calling.await;
+            answered.fetch_add(bytes, Ordering::Relaxed);
+            (response, began.elapsed())
+        };
         self.arrivals.push_back(Box::pin(arrival));
     }
 }
