@@ -16,6 +16,11 @@ KEYS, CONNECTIONS = 100_000, 200
 SHORT_S, LONG_S = 1, 11
 
 
+def is_busy(row):
+    """Requests that only wait cost nothing after their start. `play` itself makes two leases."""
+    return row["cost_ms"] or row["watches"] or row["leases"] > 2
+
+
 def play(scene, quiet, route, connections):
     """Floods one route with a new token, and revokes that. Raises if the quiet client is harmed."""
     name = f"batch{len(scene.show.processes)}"
@@ -38,7 +43,7 @@ def play(scene, quiet, route, connections):
     try:
         seen = net.wait_for(f"the end of {route}", has_lasted, PATIENCE_S)
         net.wait_for(f"top names {name}", lambda: quiet.check() and any(
-            it["name"] == name and (it["cost_ms"] or it["watches"]) for it in scene.top()["clients"]), PATIENCE_S)
+            it["name"] == name and is_busy(it) for it in scene.top()["clients"]), PATIENCE_S)
         scene.dui("token", "revoke", name)
     finally:
         flood.end()
