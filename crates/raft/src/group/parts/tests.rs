@@ -14,6 +14,7 @@ use openraft::raft::SnapshotResponse;
 use tokio::sync::watch;
 
 use super::super::link::Network;
+use super::super::transfer::SYNCING_MAX;
 use super::super::{Lane, ResponseFuture, Transport, Unreached};
 use super::*;
 use crate::rpc::{INSTALLING, NOT_SAVED, REQUEST_BYTES, Request, Response};
@@ -179,9 +180,10 @@ async fn a_leader_waits_longer_until_a_large_snapshot_is_saved() {
     send(&bo, &snapshot(16 << 20)).await.unwrap();
     let limits = bo.limits.lock().unwrap();
     let (last, others) = limits.split_last().unwrap();
-    assert!(others.iter().all(|limit| *limit == PART_MAX), "{others:?}");
+    let usual = PART_MAX + SYNCING_MAX;
+    assert!(others.iter().all(|limit| *limit == usual), "{others:?}");
     let four_syncs = Duration::from_millis(1_200);
-    assert_eq!(*last, PART_MAX + four_syncs);
+    assert_eq!(*last, usual + four_syncs);
 }
 
 #[tokio::test(start_paused = true)]
