@@ -100,14 +100,16 @@ def busy_faults(town):
     @contextlib.contextmanager
     def busy_client(_):
         with town.hosts[-1].entered():
-            flood = busy.flood(town.show, access, places, busy.COMPARING, 200)
+            flood = busy.flood(town.show, access, places, busy.COMPARING, 60)
+        # A fault lasts only seconds, and the handshakes alone can take as long.
+        net.wait_for("the busy client has answers", lambda: flood.report()["answers"], FIRST_S)
         yield "a client is busy"
         town.show.say(f"     its answers: {flood.report()['answers']}")
         flood.end()
 
     @contextlib.contextmanager
     def on_slow_disks(_):
-        with faults.slow_syncs(town.show, [it.process.pid for it in town.managers()], 1_800_000), busy_client(town):
+        with busy_client(town), faults.slow_syncs(town.show, [it.process.pid for it in town.managers()], 1_800_000):
             yield "a client is busy, and each sync takes 1.8 s"
 
     return busy_client, on_slow_disks
