@@ -238,6 +238,7 @@ func TestKeysAreBrowsedAndTheClusterIsMonitored(t *testing.T) {
 	eventually(t, "the size is known", func() bool { return must(client.HealthReport(ctx)).Store != nil })
 	eventually(t, "the leader is noted", func() bool { return len(must(client.Timeline(ctx)).Events) > 0 })
 	prints(t, "ann", must(client.Lag(ctx)).Managers[0].Name)
+	prints(t, "a/", must(client.Top(ctx)).Prefixes[0].Prefix)
 	prints(t, client.Address(), must(client.Endpoints(ctx, "ann", "")).Endpoints[0].URL)
 	prints(t, "{[]}", must(client.Endpoints(ctx, "", "worker")))
 }

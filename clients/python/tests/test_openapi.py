@@ -25,7 +25,6 @@ LEFT_OUT = {
     "getOpenapi": "it is for generators of clients",
     "getMetrics": "it is for Prometheus",
     "listPrometheusTargets": "it is for Prometheus; `services` has the same instances",
-    "getTop": "it is for `dui top` and the dashboard",
     "getLock": "`locks` has the queue of each lock",
     "releaseLock": "each lock has a lease of its own, which `release` revokes",
     "resignFromElection": "each candidate has a lease of its own, which `resign` revokes",

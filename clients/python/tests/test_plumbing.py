@@ -212,6 +212,7 @@ def test_keys_are_browsed_and_the_cluster_is_monitored(start_led: Any) -> None:
     eventually("the size is known", lambda: client.health_report().store)
     eventually("the leader is noted", lambda: "leader" in [it.kind for it in client.timeline().events])
     assert [it.name for it in client.lag().managers] == ["ann"]
+    assert client.top().prefixes[0].prefix == "a/"
     assert [it.url for it in client.endpoints("ann").endpoints] == [f"http://{ann.client}"]
     assert client.endpoints(role="worker").endpoints == []
 

@@ -14,15 +14,18 @@ from .types import Role
 from .waiting import both
 
 __all__ = [
+    "ClientUse",
     "Endpoint",
     "EndpointList",
     "HealthCondition",
     "HealthReport",
     "LagList",
     "ManagerLag",
+    "PrefixUse",
     "StoreUse",
     "Timeline",
     "TimelineEvent",
+    "Top",
 ]
 
 
@@ -99,6 +102,56 @@ class TimelineEvent:
 
 
 @dataclass(frozen=True)
+class Top:
+    """The busiest clients of a cluster, and its largest prefixes."""
+
+    clients: list[ClientUse]
+    """At most 100 clients, the costliest first."""
+    prefixes: list[PrefixUse]
+    """At most 10 prefixes of the consistent entries, the largest first."""
+    silent: int
+    """How many live members have not answered. Their requests are missing."""
+
+
+@dataclass(frozen=True)
+class ClientUse:
+    """What one client uses at all nodes. Rates are means over the last 5 to 10 s."""
+
+    kind: str
+    """`token`, `user`, `address`, or `node` for the clients without a token on a node's own host."""
+    name: str
+    """Its name or address."""
+    requests: float
+    """Requests a second."""
+    bytes: int
+    """Bytes of requests and answers a second."""
+    cost_ms: float
+    """The estimated work, in milliseconds a second."""
+    refusals: float
+    """Requests a second that lacked a right, met a limit, or failed in the cluster."""
+    watches: int
+    """Its watches, or its open streams and blocking queries if those are more."""
+    leases: int
+    """Its leases and sessions. An estimate if the cluster has more than 512."""
+    stored_bytes: Optional[int] = None
+    """For a token that writes some prefixes: the size of their entries, without history."""
+    quota_bytes: Optional[int] = None
+    """The limit for that size, if the token has one."""
+
+
+@dataclass(frozen=True)
+class PrefixUse:
+    """The consistent entries with one prefix."""
+
+    prefix: str
+    """`%`, control characters and bytes that are not UTF-8 are percent-encoded."""
+    keys: int
+    """The number of keys."""
+    bytes: int
+    """Their size, without history."""
+
+
+@dataclass(frozen=True)
 class LagList:
     """How far the voters and learners are behind the leader."""
 
@@ -148,6 +201,11 @@ class Monitoring(Asking):
     async def timeline(self) -> Timeline:
         """The latest changes of members, leaders and instances that the node has seen."""
         return await self._get(Timeline, "/v1/timeline")
+
+    @both
+    async def top(self) -> Top:
+        """Who is busy, and what is large. Only the role `admin` sees other clients."""
+        return await self._get(Top, "/v1/top")
 
     @both
     async def lag(self) -> LagList:
