@@ -47,6 +47,9 @@ class Space(Story):
     def put(self, key, size):
         """Whether the store has space for this write."""
         status, text = self.nodes[0].answer("PUT", f"/v1/consistent/{key}", b"x" * size)
+        if b"got no turn" in text:
+            # On a busy machine, the leader refuses before the timeout, and asks for another attempt.
+            status, text = self.nodes[0].answer("PUT", f"/v1/consistent/{key}", b"x" * size)
         self.assertIn(status, (200, 201, 507), text)
         return status != 507
 
