@@ -128,8 +128,12 @@ class Quiet:
         self.ask("PUT", f"/v1/session/renew/{self.session}")
         if not any(key.encode() in line for line in self.events):
             raise lab.FellShort("the watch has ended")
+        self.check_locks()
+        return took
+
+    def check_locks(self):
         if any(job.wait(0) is not None for job in self.jobs):
             raise lab.FellShort(f"a job has lost its lock: {nodes.tail(self.log)}")
         if self.scene.metric("dui_raft_term") != self.terms:
             raise lab.FellShort("there was an election")
-        return took
+        return True

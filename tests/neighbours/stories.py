@@ -7,7 +7,6 @@ import concurrent.futures
 import json
 import pathlib
 import shutil
-import time
 import unittest
 
 from tests.harness import busy, faults, lab, net, story
@@ -44,10 +43,15 @@ class Neighbours(unittest.TestCase):
 
     def test_locks_outlive_slow_disks_and_the_log_names_a_slow_request(self):
         scene = Scene(self.stage)
-        quiet = self.quiet(scene)
+        quiet, batch = self.quiet(scene), scene.token("batch", "batch/")
         with faults.slow_syncs(self.stage, [it.pid for it in scene.members], 1_800_000):
-            end = time.monotonic() + 15
-            net.wait_for("more than a time to live", lambda: quiet.check() and time.monotonic() > end, PATIENCE_S)
+            quiet.check()
+            large = busy.Request("PUT", "/v1/consistent/batch/large", b"v" * 300_000)
+            flood = busy.flood(self.stage, batch, [scene.at_leader], large, 4)
+            first = max(scene.metric("dui_store_bytes"))
+            net.wait_for("three files of the log are full", lambda: quiet.check_locks()
+                         and max(scene.metric("dui_store_bytes")) > first + 4_000_000, PATIENCE_S)
+            flood.end()
         self.assertRegex(scene.logged(event="request_slow", principal="quiet")["operation"], "Put|Renew")
 
     def test_no_token_passes_its_quota_or_fills_the_store(self):

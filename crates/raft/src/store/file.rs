@@ -121,29 +121,36 @@ impl Prepared {
         }))
     }
 
-    /// Renames the file. From now on, it is the newest file of the log.
-    pub(super) fn publish(self, disk: &dyn Disk) -> io::Result<Newest> {
+    /// Renames the file. From now on, it is the newest file of the log. A crash can undo that
+    /// until [`sync_names`] has succeeded.
+    pub(super) fn rename(self, disk: &dyn Disk) -> io::Result<Newest> {
         let name = name_of(self.0.header.number);
-        disk.rename(&unfinished(&name), &name)?;
-        let mut named = disk.sync_names();
-        for attempt in 0..SYNCS_MAX {
-            match &named {
-                // No file descriptor is free for the directory. Retry its sync before the next frame
-                // is written. Otherwise, a crash could undo the rename.
-                Err(error) if is_out_of_files(error) => {
-                    if attempt == 0 {
-                        tracing::warn!(
-                            target: "dui", event = "managers_log_waits", %error, remedy = FILES_REMEDY,
-                        );
-                    }
-                    thread::sleep(SYNC_AGAIN);
-                    named = disk.sync_names();
-                }
-                _ => break,
-            }
-        }
-        named.map(|()| self.0)
+        disk.rename(&unfinished(&name), &name).map(|()| self.0)
     }
+
+    /// Renames the file durably.
+    pub(super) fn publish(self, disk: &dyn Disk) -> io::Result<Newest> {
+        let newest = self.rename(disk)?;
+        sync_names(disk).map(|()| newest)
+    }
+}
+
+/// Syncs the directory. If no file descriptor is free for it, waits a few seconds for one.
+pub(super) fn sync_names(disk: &dyn Disk) -> io::Result<()> {
+    for attempt in 0..SYNCS_MAX {
+        match disk.sync_names() {
+            Err(error) if is_out_of_files(&error) => {
+                if attempt == 0 {
+                    tracing::warn!(
+                        target: "dui", event = "managers_log_waits", %error, remedy = FILES_REMEDY,
+                    );
+                }
+                thread::sleep(SYNC_AGAIN);
+            }
+            named => return named,
+        }
+    }
+    disk.sync_names()
 }
 
 /// Returns a random salt, so that no two files have the same salt. `RandomState` gets its keys from

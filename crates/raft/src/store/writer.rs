@@ -7,11 +7,14 @@
 //! When a file is large enough, the next frames go to a new file. A file is removed when
 //! all of its entries are purged. So an open log never copies entries from one file to
 //! another, and no change has to wait for such a copy.
+//!
+//! A new file needs two syncs of its own, which no change must wait for in addition. So its contents
+//! are synced beside the last frames of the old file, and its name beside its own first frame.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use std::{io, mem, thread};
+use std::{io, mem, panic, thread};
 
 use dui_disk::{Disk, Missing, is_full, is_out_of_files};
 
@@ -37,6 +40,7 @@ const CACHED_BYTES: u64 = 1 << 20;
 const CHECK_AGAIN: Duration = Duration::from_millis(100);
 /// The maximum number of retries after a failed check of the files.
 const CHECKS_MAX: usize = 20;
+const NO_NEXT_FILE: &str = "the next file of the log cannot be made";
 
 /// Writes the queued changes to the log files, and syncs them. See the [module](self).
 #[derive(Debug)]
@@ -44,6 +48,8 @@ pub(super) struct Writer {
     disk: Arc<dyn Disk>,
     /// The files before the current one, oldest first.
     older: VecDeque<Older>,
+    /// The file before the current one, until the name of the current one is durable.
+    finished: Option<Older>,
     file: Newest,
     end: End,
     /// The writer begins the next file only after the current file exceeds this size in bytes.
@@ -101,6 +107,7 @@ impl Writer {
         Self {
             disk,
             older,
+            finished: None,
             file,
             end,
             file_bytes_min,
@@ -121,23 +128,23 @@ impl Writer {
         let end = self.file.appender.end();
         let least = self.file_bytes_min.max(self.next_attempt);
         // A log of format 1 is one file. It holds no consistent entries, so it stays small.
-        let splits = !shared.format.is_first();
+        let splits = !shared.format.is_first() && self.finished.is_none();
         let work = shared.wait(|entries| splits && end > least && end > entries / FILES);
-        let mut frames = work.frames.into_iter();
-        while let Some(frame) = frames.next() {
-            if let Err(failed) = self.write(&frame, shared) {
-                let rest = [frame].into_iter().chain(frames);
-                return give_up(shared, rest, &failed);
-            }
-            frame.complete(None);
+        let (disk, number) = (Arc::clone(&self.disk), self.file.header.number + 1);
+        let prepare = work.next_file.as_ref().map(|held| {
+            || Prepared::write(&*disk, &shared.format, NEXT, number, &bodies_of(held)?)
+        });
+        let (is_written, prepared) = together(|| self.write_all(work.frames, shared), prepare);
+        if !is_written {
+            return false;
         }
         if self.file.appender.end() / CACHED_BYTES > end / CACHED_BYTES {
             self.file.appender.uncache();
         }
-        if let Some(held) = work.next_file
-            && let Err(failed) = self.begin_next(&held, shared)
+        if let Some((held, prepared)) = work.next_file.zip(prepared)
+            && let Err(error) = self.begin_next(&held, prepared, work.purged)
         {
-            return give_up(shared, [], &failed);
+            return give_up(shared, [], &(NO_NEXT_FILE, error));
         }
         // Remove the files whose entries are all purged. The purge becomes durable only when the
         // frames are written, so the files must not be removed earlier.
@@ -152,6 +159,19 @@ impl Writer {
         }
         shared.note_work_done();
         !work.last
+    }
+
+    /// Writes and acknowledges the frames. Returns `false` if the store has failed.
+    fn write_all(&mut self, frames: Vec<Frame>, shared: &Shared) -> bool {
+        let mut frames = frames.into_iter();
+        while let Some(frame) = frames.next() {
+            if let Err(failed) = self.write(&frame, shared) {
+                let rest = [frame].into_iter().chain(frames);
+                return give_up(shared, rest, &failed);
+            }
+            frame.complete(None);
+        }
+        true
     }
 
     /// Makes the frame durable.
@@ -185,10 +205,12 @@ impl Writer {
             return Err(("writing failed", error));
         }
         let began = Instant::now();
-        self.file
-            .appender
-            .sync()
-            .map_err(|error| ("a sync failed", error))?;
+        let is_new = self.finished.is_some();
+        let sync_name = is_new.then_some(|| file::sync_names(&*self.disk));
+        let (synced, named) = together(|| self.file.appender.sync(), sync_name);
+        synced.map_err(|error| ("a sync failed", error))?;
+        named.transpose().map_err(|error| (NO_NEXT_FILE, error))?;
+        self.note_named();
         self.check()?;
         if let Some(place) = self.file.end() {
             self.end
@@ -226,27 +248,61 @@ impl Writer {
 
     /// Starts a new log file, which begins with `held`. If there is no space or no file descriptor
     /// for the new file, the log continues in the current file.
-    fn begin_next(&mut self, held: &Held, shared: &Shared) -> Result<(), Failed> {
-        let what = "the next file of the log cannot be made";
-        let number = self.file.header.number + 1;
-        let bodies = bodies_of(held).map_err(|e| (what, e))?;
-        let prepared = match Prepared::write(&*self.disk, &shared.format, NEXT, number, &bodies) {
-            Ok(prepared) => prepared,
+    fn begin_next(
+        &mut self,
+        held: &Held,
+        prepared: io::Result<Prepared>,
+        purged: Option<u64>,
+    ) -> io::Result<()> {
+        let prepared = match prepared {
             Err(error) if is_full(&error) || is_out_of_files(&error) => {
                 self.next_attempt = self.file.appender.end() + self.file_bytes_min;
                 return Ok(());
             }
-            Err(error) => return Err((what, error)),
+            prepared => prepared?,
         };
-        // If `publish` fails, it is unknown whether the new file was renamed. This does no
+        let finished = Older::new(file::name_of(self.file.header.number), held);
+        // If this fails, it is unknown whether the new file was renamed. This does no
         // harm: the new file has no entries yet, so the log is the same in both cases.
-        let next = prepared.publish(&*self.disk).map_err(|e| (what, e))?;
+        let next = prepared.rename(&*self.disk)?;
         mem::replace(&mut self.file, next).appender.cut();
-        let name = file::note_followed(&*self.disk, number - 1);
-        self.older.push_back(Older::new(name, held));
         self.next_attempt = 0;
+        // The space of a file that is all purged must not wait for another frame.
+        if self.finished.insert(finished).last <= purged {
+            file::sync_names(&*self.disk)?;
+            self.note_named();
+        }
         Ok(())
     }
+
+    /// Called when the name of the current file is durable.
+    fn note_named(&mut self) {
+        if let Some(finished) = self.finished.take() {
+            let name = file::note_followed(&*self.disk, self.file.header.number - 1);
+            self.older.push_back(Older { name, ..finished });
+        }
+    }
+}
+
+/// Runs `beside` on another thread while `main` runs on this one. It runs afterwards if the system
+/// has no thread left, or if a seed must give the same order of writes each time.
+fn together<A, B: Send>(
+    main: impl FnOnce() -> A,
+    beside: Option<impl Fn() -> B + Sync>,
+) -> (A, Option<B>) {
+    let is_seeded = cfg!(any(test, feature = "simulation"));
+    let Some(beside) = beside.as_ref().filter(|_| !is_seeded) else {
+        return (main(), beside.map(|run| run()));
+    };
+    thread::scope(|scope| {
+        let thread = thread::Builder::new().spawn_scoped(scope, beside);
+        let first = main();
+        let second = match thread {
+            Ok(thread) => thread.join().unwrap_or_else(|it| panic::resume_unwind(it)),
+            Err(_) => beside(),
+        };
+        (first, Some(second))
+    })
 }
 
 /// Reports the failure to all callers. Returns `false`, because the writer has no more work.
