@@ -194,6 +194,11 @@ impl Store {
         self.versions.changes(keys, from)
     }
 
+    /// See [`Versions::is_further`].
+    pub(crate) fn is_further(&self, keys: Keys<'_>, from: i64, count: usize) -> bool {
+        self.versions.is_further(keys, from, count)
+    }
+
     /// Returns the next batch of changes for a watch, and the last revision that this batch covers.
     pub(crate) fn next_changes<'a>(
         &'a self,

@@ -72,6 +72,11 @@ impl Versions {
         Ok((changes, last))
     }
 
+    /// Whether a watch at `from` must visit more than `count` changes to reach the present.
+    pub(crate) fn is_further(&self, keys: Keys<'_>, from: i64, count: usize) -> bool {
+        self.history.len() - self.since(from) > count && self.count_all(keys) > count
+    }
+
     /// The changes of the current transaction.
     pub(crate) fn uncommitted(&self) -> impl Iterator<Item = &Record> {
         self.history

@@ -25,6 +25,8 @@ use crate::store::Store;
 /// The target size of the events in one response, in bytes. When the events reach this
 /// size, the response ends after the current revision.
 const READ_BYTES: usize = 1 << 20;
+/// A watch with more changes to visit replays the history.
+const RECENT_CHANGES: usize = 1_000;
 /// The size limit for the events in one fragment of a response, in bytes. A larger response
 /// is split into fragments if the client accepts fragments.
 const FRAGMENT_BYTES: usize = 1_536 * 1_024;
@@ -130,9 +132,16 @@ impl Watches {
         watch.is_some_and(|watch| !watch.is_behind && watch.next <= self.seen + 1)
     }
 
+    /// Whether the watch is so far behind that its next [`Self::read`] can take milliseconds.
+    #[doc(hidden)]
+    pub fn replays(&self, id: u64, store: &Store) -> bool {
+        let watch = self.all.get(&id).filter(|watch| watch.is_behind);
+        watch.is_some_and(|watch| store.is_further(watch.keys(), watch.next, RECENT_CHANGES))
+    }
+
     /// Whether the next [`Self::read`] visits one revision with very many changes.
     pub fn is_long(&self, id: u64, store: &Store) -> bool {
-        let watch = self.all.get(&id).filter(|watch| watch.is_behind);
+        let watch = self.all.get(&id).filter(|_| self.replays(id, store));
         let next = watch.and_then(|watch| store.next_changes(watch.keys(), watch.next).ok());
         next.is_some_and(|(changes, _)| changes.is_long())
     }

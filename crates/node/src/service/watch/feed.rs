@@ -10,13 +10,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use dui_kv::{KeySet, Store, WatchCreateRequest};
 use dui_managers::ids::ClusterId;
 use tokio::sync::{Notify, watch};
-use tokio::task::yield_now;
+use tokio::task::{JoinSet, yield_now};
 
 use super::answer::Answer;
 use super::messages::RequestUnion;
 use super::streams::Streams;
 use crate::limits::budget::Budget;
 use crate::limits::shares::Consumer;
+use crate::limits::turns::Turns;
 use crate::service::error::Error;
 
 /// The watches of all clients of this node. A clone is cheap.
@@ -31,6 +32,8 @@ struct Shared {
     changes: Box<dyn Fn() -> Option<watch::Receiver<()>> + Send + Sync>,
     /// Signals that the rights of clients may have changed.
     reviews: watch::Sender<()>,
+    /// See [`Feed::await_turn`].
+    replays: Turns,
     state: Mutex<State>,
 }
 
@@ -56,6 +59,7 @@ impl Feeds {
             copy: Box::new(copy),
             changes: Box::new(changes),
             reviews: watch::Sender::default(),
+            replays: Turns::new(1),
             state: Mutex::default(),
         }))
     }
@@ -99,6 +103,7 @@ impl Feeds {
         Ok(Feed {
             woken: streams.open(stream, client.cloned()),
             feeds: self.clone(),
+            client: client.cloned(),
             stream,
         })
     }
@@ -193,6 +198,7 @@ impl Drop for Follower {
 /// The stream of one client. When it is dropped, its watches are removed.
 pub(crate) struct Feed {
     feeds: Feeds,
+    client: Option<Consumer>,
     stream: u64,
     woken: Arc<Notify>,
 }
@@ -247,6 +253,9 @@ impl Feed {
     pub(crate) async fn next(&self) -> Result<Vec<Answer>, Error> {
         loop {
             self.feeds.follow();
+            if self.feeds.with(self.stream, |it| it.replays(self.stream))? {
+                self.await_turn().await;
+            }
             let next = |streams: &mut Streams| {
                 streams
                     .long(self.stream)
@@ -264,19 +273,28 @@ impl Feed {
         }
     }
 
+    /// Lets one replay go on in each round of a thread's tasks, and clients take turns. Hundreds of
+    /// replays in one round would hold up heartbeats and renewals for seconds.
+    async fn await_turn(&self) {
+        let (replays, client) = (self.feeds.0.replays.clone(), self.client.clone());
+        // A task of its own passes the turn on, even if a slow client keeps this stream from running.
+        let mut round = JoinSet::new();
+        round.spawn(async move {
+            let _turn = replays.take(client, 1).await;
+            yield_now().await;
+        });
+        round.join_next().await;
+    }
+
     /// Reads a revision with very many changes on another thread, without the lock of all streams.
-    pub(super) async fn read_long(
-        &mut self,
-        budget: &Budget,
-        client: Option<&Consumer>,
-    ) -> Result<Vec<Answer>, Error> {
+    pub(super) async fn read_long(&mut self, budget: &Budget) -> Result<Vec<Answer>, Error> {
         let Some((mut copy, id, store)) =
             self.feeds.with(self.stream, |it| it.long(self.stream))?
         else {
             return Ok(Vec::new());
         };
         let (events, copy) = budget
-            .pass_for(client, move || (copy.read(id, &store), copy))
+            .pass_for(self.client.as_ref(), move || (copy.read(id, &store), copy))
             .await;
         self.feeds.with(self.stream, |streams| {
             let answers = streams.next_by(self.stream, |watches, id, _| {
@@ -394,6 +412,26 @@ mod tests {
         drop(first);
         node.put("a");
         assert_eq!(next(&feed, &second).unwrap().len(), 1);
+    }
+
+    #[test]
+    fn a_replay_does_not_wait_for_all_replays_of_a_busy_client() {
+        let node = Node::new();
+        (0..1_100).for_each(|_| node.put("a"));
+        let feeds = node.feeds();
+        let replay = |host: u8| {
+            let feed = feeds.open(Some(&Consumer::Host([host; 4].into()))).unwrap();
+            let request = WatchCreateRequest {
+                key: b"a".into(),
+                start_revision: 1,
+                ..WatchCreateRequest::default()
+            };
+            assert!(feed.watch(request).unwrap());
+            async move { feed.next().await.map(|_| host).unwrap() }
+        };
+        let replays = [1; 20].into_iter().chain([2]).map(replay);
+        let order = runtime().block_on(async { JoinSet::from_iter(replays).join_all().await });
+        assert!(order[..4].contains(&2), "{order:?}");
     }
 
     #[test]

@@ -280,7 +280,7 @@ impl Session<'_> {
                     None => Vec::new(),
                 },
                 answers = self.feed.next() => match answers? {
-                    none if none.is_empty() => self.feed.read_long(&self.service.node().budget, self.service.client()).await?,
+                    none if none.is_empty() => self.feed.read_long(&self.service.node().budget).await?,
                     answers => answers,
                 },
                 _ = self.reports.tick() => self.feed.report()?,

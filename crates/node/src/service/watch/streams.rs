@@ -274,10 +274,21 @@ impl Streams {
         self.next_by(stream, Watches::read)
     }
 
+    /// The watch that [`Self::next`] reads.
+    fn due(&self, stream: u64) -> Option<u64> {
+        let client = self.all.get(&stream)?;
+        Some(client.watches.get(client.behind.front()?)?.id)
+    }
+
+    /// Whether [`Self::next`] replays a part of the history.
+    pub(super) fn replays(&self, stream: u64) -> bool {
+        self.due(stream)
+            .is_some_and(|id| self.watches.replays(id, &self.store))
+    }
+
     /// If [`Self::next`] would take long, returns what another thread needs for that read.
     pub(super) fn long(&self, stream: u64) -> Option<(Watches, u64, Store)> {
-        let client = self.all.get(&stream)?;
-        let id = client.watches.get(client.behind.front()?)?.id;
+        let id = self.due(stream)?;
         (self.watches.is_long(id, &self.store))
             .then(|| (self.watches.only(id), id, self.store.clone()))
     }
