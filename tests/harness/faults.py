@@ -328,10 +328,11 @@ def parts(whole, most):
 
 
 def play(town, seconds, more=()):
-    """Causes one fault after another for this time. At the end, everything is repaired."""
-    begun = time.monotonic()
+    """Causes one fault after another for this time, each once in a round. At the end, everything is repaired."""
+    begun, every, left = time.monotonic(), [*ALL, *more], []
     while time.monotonic() < begun + seconds:
-        with town.chance.choice([*ALL, *more])(town) as what:
+        left = left or town.chance.sample(every, len(every))
+        with left.pop()(town) as what:
             town.show.say(f"     {time.monotonic() - town.begun:6.1f} s: {what}")
             lab.pause(town.chance.uniform(0.5, 8))
         lab.pause(town.chance.uniform(0, 4))
