@@ -47,10 +47,10 @@ class Neighbours(unittest.TestCase):
         with faults.slow_syncs(self.stage, [it.pid for it in scene.members], 1_800_000):
             quiet.check()
             large = busy.Request("PUT", "/v1/consistent/batch/large", b"v" * 300_000)
-            flood = busy.flood(self.stage, batch, [scene.at_leader], large, 4)
+            flood = busy.flood(self.stage, batch, [scene.at_leader], large, 60)
             first = max(scene.metric("dui_store_bytes"))
-            net.wait_for("three files of the log are full", lambda: quiet.check_locks()
-                         and max(scene.metric("dui_store_bytes")) > first + 4_000_000, PATIENCE_S)
+            net.wait_for("two files of the log are full", lambda: quiet.check_locks()
+                         and max(scene.metric("dui_store_bytes")) > first + 3_000_000, PATIENCE_S)
             flood.end()
         self.assertRegex(scene.logged(event="request_slow", principal="quiet")["operation"], "Put|Renew")
 

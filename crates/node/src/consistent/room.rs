@@ -19,6 +19,8 @@ pub(super) const ROOM_MAX: u64 = (16 << 20) / BYTES_PER_COST;
 /// The delay that the log may add if several clients write, and if only one does.
 const QUEUE_MAX: Duration = Duration::from_millis(4);
 const QUEUE_ALONE_MAX: Duration = Duration::from_millis(200);
+/// If writes take longer, renewals have no time to spare for a test of a larger room.
+const TOOK_MAX: Duration = Duration::from_secs(1);
 /// A client is alone if no other one has written for this long.
 const ALONE_AFTER: Duration = Duration::from_secs(10);
 
@@ -77,7 +79,7 @@ impl Sizing {
             QUEUE_ALONE_MAX
         };
         // A write can just miss a sync, and then needs two.
-        match it.took > self.base * 9 / 4 + queue_max {
+        match it.took > TOOK_MAX.min(self.base * 9 / 4 + queue_max) {
             true => room.saturating_sub(it.cost).max(ROOM_MIN),
             false if is_needed => (room + it.cost).min(ROOM_MAX),
             false => room,
@@ -109,6 +111,13 @@ mod tests {
             }
         }
         (took_us(room) / 1_000, room as f64 / took_us(room) as f64)
+    }
+
+    #[test]
+    fn the_room_stays_small_on_very_slow_disks() {
+        let (mut sizing, mut now) = (Sizing::default(), Mono::ZERO);
+        let (took, used) = load(&mut sizing, &mut now, 1_800, 1);
+        assert!(took == 1_800 && used < 0.01, "{took}, {used}");
     }
 
     #[test]
