@@ -8,7 +8,7 @@ use std::time::Duration;
 use dui_kv::{Change, LeaseGrantRequest, LeaseIds, PutRequest};
 use dui_managers::state::Command;
 use dui_raft::simulation::{CopyBug, spawn};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::process::Process;
 use crate::trial::{Mistake, found, is_settled, simulate};
@@ -241,4 +241,30 @@ fn a_slow_follower_does_not_make_the_leader_keep_a_long_log() {
         }
         assert!(most < 200 * MIB, "{} MiB", most / MIB);
     });
+}
+
+/// The slowest of many small puts beside large ones, after all disks have become this slow.
+fn slowest_put(sync: Duration, bug: Option<CopyBug>) -> Duration {
+    with_leader(2 * MS, bug, async |world, leader| {
+        world.trouble().sync = Some(sync);
+        spawn(load(world.clone(), leader.clone(), 4, 300_000));
+        let mut puts = Vec::new();
+        for _ in 0..100 {
+            sleep(170 * MS).await;
+            puts.push(spawn(timeout(10 * sync, put(leader.clone(), 1))));
+        }
+        let mut slowest = Duration::ZERO;
+        for put in puts {
+            slowest = slowest.max(put.await.expect("a commit").unwrap_or(Duration::MAX));
+        }
+        slowest
+    })
+}
+
+/// A simulated sync covers all that arrives before its end, so one is enough.
+#[test]
+fn a_small_put_beside_large_ones_misses_no_slow_sync() {
+    let (sync, most) = (1_800 * MS, 2_000 * MS);
+    let [right, wrong] = [None, Some(CopyBug::IgnoredSync)].map(|bug| slowest_put(sync, bug));
+    assert!(right < most && wrong > most, "{right:?}, {wrong:?}");
 }

@@ -50,6 +50,8 @@ pub(crate) struct Trouble {
     pub(crate) round_trip: Option<Duration>,
     /// The disks of these managers are slow.
     pub(crate) slow: BTreeSet<NodeId>,
+    /// If this is set, each sync of each manager takes so long.
+    pub(crate) sync: Option<Duration>,
     /// The disks of these managers finish no write.
     pub(crate) hung: BTreeSet<NodeId>,
     /// These managers are not started again.
@@ -168,6 +170,9 @@ impl World {
     pub(crate) fn sync_time(&self, id: NodeId) -> Duration {
         if self.trouble().hung.contains(&id) {
             return Duration::from_secs(3_600);
+        }
+        if let Some(sync) = self.trouble().sync {
+            return sync;
         }
         let is_slow = lock(&self.trouble).slow.contains(&id);
         if self.trouble().round_trip.is_some() {

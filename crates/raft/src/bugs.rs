@@ -54,6 +54,8 @@ pub enum CopyBug {
     AcknowledgedWindow,
     /// A leader sends a large record in one request, however thin the link is.
     FloodedLink,
+    /// A leader takes a follower that waits for its disk for one that does not answer.
+    IgnoredSync,
 }
 
 impl CopyBug {

@@ -10,6 +10,7 @@ use dui_managers::version::ClusterVersion;
 use tokio::time::Instant;
 
 use super::window::Window;
+use crate::bugs::CopyBug;
 use crate::lock::lock;
 use crate::rpc::call::{Note, Reply, Report};
 use crate::types::Vote;
@@ -82,7 +83,8 @@ impl Peers {
         let report = reply.report;
         self.with(id, |peer| {
             peer.window = reply.held_us.map(|_| peer.window.unwrap_or_default());
-            peer.syncing = reply.is_syncing.then(Instant::now).or(peer.syncing);
+            let is_syncing = reply.is_syncing && !CopyBug::IgnoredSync.is_made();
+            peer.syncing = is_syncing.then(Instant::now).or(peer.syncing);
             peer.report = report.map(|report| (Instant::now(), report));
             // A manager that stops announcing its version has returned to an older binary.
             let probed = peer.newest.filter(|it| *it < ClusterVersion::ANNOUNCED);

@@ -138,6 +138,10 @@ impl<'a> Transfer<'a> {
             let (fragment, rest) = cutter.cut(self.fragment_bytes());
             self.launch(fragment.encoded(self.link.network.cluster), rest.is_none());
             self.unsent = rest;
+            if self.has_room() {
+                // The next call need not wait for a response.
+                return Ok(None);
+            }
         }
         let Some(patience) = self.flights.front().map(|it| it.patience) else {
             return std::future::pending().await;
