@@ -44,6 +44,11 @@ impl Writes {
         self.turns.waiting()
     }
 
+    /// The holder of a lock needs a short log as much as a client that writes.
+    pub(super) fn note_renewal(&self, client: Option<Consumer>) {
+        lock(&self.sizing).note_client(clock::mono(), client);
+    }
+
     /// Whether a write has just waited long for its turn.
     pub(crate) fn is_crowded(&self) -> bool {
         clock::mono() < *lock(&self.crowded_until)

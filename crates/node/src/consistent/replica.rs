@@ -403,6 +403,7 @@ impl Replica {
             return Ok(leases);
         }
         self.led_group()?;
+        self.writes.note_renewal(client.clone());
         let _turn = self.renewers.take(client, leases.len() as u64).await;
         let (renewed, is_first) = self.renewals.add(leases);
         if is_first {

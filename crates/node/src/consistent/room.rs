@@ -4,6 +4,7 @@
 //! renewal. But a long link or a slow disk needs much work in flight to be used well. So the room
 //! follows the delay: it grows while a write takes no longer than two lone ones, and else shrinks.
 
+use std::mem;
 use std::time::Duration;
 
 use dui_core::Mono;
@@ -21,7 +22,7 @@ const QUEUE_MAX: Duration = Duration::from_millis(4);
 const QUEUE_ALONE_MAX: Duration = Duration::from_millis(200);
 /// If writes take longer, renewals have no time to spare for a test of a larger room.
 const TOOK_MAX: Duration = Duration::from_secs(1);
-/// A client is alone if no other one has written for this long.
+/// A client is alone if no other one has written or renewed for this long.
 const ALONE_AFTER: Duration = Duration::from_secs(10);
 
 /// A write that has been applied.
@@ -48,6 +49,14 @@ pub(super) struct Sizing {
 const ROUND: Duration = Duration::from_secs(1);
 
 impl Sizing {
+    /// Notes who writes or renews. The nodes' own writes, such as that of a join, have no client.
+    pub(super) fn note_client(&mut self, now: Mono, client: Option<Consumer>) {
+        if client.is_some() && client != self.last && mem::replace(&mut self.last, client).is_some()
+        {
+            self.shared_until = now + ALONE_AFTER;
+        }
+    }
+
     /// The room after a write. `is_needed` says that other writes wait.
     pub(super) fn next(&mut self, now: Mono, room: u64, is_needed: bool, it: Written) -> u64 {
         let bare = it.took.saturating_sub(Duration::from_micros(it.cost));
@@ -64,15 +73,7 @@ impl Sizing {
             }
             (self.least, self.round_began) = (None, now);
         }
-        // The nodes' own writes, such as that of a join, are no client.
-        if let Some(client) = it.client
-            && self
-                .last
-                .replace(client)
-                .is_some_and(|last| Some(last) != self.last)
-        {
-            self.shared_until = now + ALONE_AFTER;
-        }
+        self.note_client(now, it.client);
         let queue_max = if now < self.shared_until {
             QUEUE_MAX
         } else {
