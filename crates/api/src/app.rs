@@ -97,7 +97,9 @@ struct Shared {
     handled: Handled,
     tokenless: Budget,
     /// Counts the open event streams.
-    watchers: Mutex<Shares>,
+    watchers: Arc<Mutex<Shares>>,
+    /// Counts the open streams of gRPC, for `dui top`.
+    grpc_streams: Arc<Mutex<Shares>>,
     watchers_max: usize,
     /// Lets only one restore run at a time.
     restoring: Semaphore,
@@ -139,7 +141,8 @@ impl App {
             requests: Requests::default(),
             handled: Handled::default(),
             tokenless: Budget::new(TOKENLESS_BYTES_MAX),
-            watchers: Mutex::default(),
+            watchers: Arc::default(),
+            grpc_streams: Arc::default(),
             watchers_max,
             restoring: Semaphore::new(1),
             drained_at: OnceLock::new(),
@@ -422,20 +425,17 @@ impl App {
     /// Reserves a slot for one more open stream. Dropping the returned value frees the
     /// slot. A single client cannot take all slots: see [`Shares`].
     pub(crate) fn open_stream(&self, client: Option<Consumer>) -> Result<StreamSlot, Full> {
-        let watchers_max = self.0.watchers_max;
-        self.watchers().take(client.as_ref(), 1, watchers_max)?;
-        let app = self.clone();
-        Ok(StreamSlot { app, client })
+        StreamSlot::take(&self.0.watchers, client, self.0.watchers_max)
+    }
+
+    /// Counts a stream of gRPC. Only its connection limits it.
+    pub(crate) fn open_grpc_stream(&self, client: Option<Consumer>) -> Result<StreamSlot, Full> {
+        StreamSlot::take(&self.0.grpc_streams, client, u32::MAX as usize)
     }
 
     /// The number of open streams.
     pub(crate) fn open_streams(&self) -> usize {
-        self.watchers().used()
-    }
-
-    fn watchers(&self) -> MutexGuard<'_, Shares> {
-        let watchers = self.0.watchers.lock();
-        watchers.unwrap_or_else(PoisonError::into_inner)
+        counts(&self.0.watchers).used()
     }
 
     /// A semaphore with one permit, so that only one restore runs at a time.
@@ -506,10 +506,9 @@ impl Doorkeeper for Shared {
     }
 
     fn streams(&self) -> Vec<(Option<Consumer>, usize)> {
-        self.watchers
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .each()
+        [&self.watchers, &self.grpc_streams]
+            .map(|it| counts(it).each())
+            .concat()
     }
 
     fn note(&self, incident: &Incident<'_>) {
@@ -521,12 +520,28 @@ impl Doorkeeper for Shared {
 /// limited.
 #[derive(Debug)]
 pub(crate) struct StreamSlot {
-    app: App,
+    all: Arc<Mutex<Shares>>,
     client: Option<Consumer>,
+}
+
+fn counts(streams: &Mutex<Shares>) -> MutexGuard<'_, Shares> {
+    streams.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl StreamSlot {
+    fn take(
+        all: &Arc<Mutex<Shares>>,
+        client: Option<Consumer>,
+        limit: usize,
+    ) -> Result<Self, Full> {
+        counts(all).take(client.as_ref(), 1, limit)?;
+        let all = all.clone();
+        Ok(Self { all, client })
+    }
 }
 
 impl Drop for StreamSlot {
     fn drop(&mut self) {
-        self.app.watchers().give_back(self.client.as_ref(), 1);
+        counts(&self.all).give_back(self.client.as_ref(), 1);
     }
 }

@@ -97,8 +97,11 @@ pub(crate) async fn handle(
     };
     // The response is a stream. With HTTP/1.1, each stream occupies a connection. So a
     // stream of the JSON gateway counts towards the node's limit for open streams.
-    if let (Protocol::Json, Some(in_flight)) = (protocol, &in_flight) {
-        let slot = app.open_stream(in_flight.clone().into_client());
+    if let Some(consumer) = in_flight.clone().map(InFlight::into_client) {
+        let slot = match protocol {
+            Protocol::Json => app.open_stream(consumer),
+            Protocol::Grpc => app.open_grpc_stream(consumer),
+        };
         slots.stream = Some(slot.map_err(too_many_watchers)?);
     }
     // If the request may have changed something, the client must get the response, even
