@@ -4,6 +4,7 @@ Both clients use the JSON gateway of the leader. dui is a cluster of `dui init` 
 TLS nor users. The quiet client puts 20 times a second on one connection.
 """
 
+import concurrent.futures
 import contextlib
 import functools
 import json
@@ -11,7 +12,7 @@ import pathlib
 import statistics
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 from tests.harness import busy, crowd, lab, nodes, peers, stores, verdict
 from tests.harness.access import OPEN, Access
@@ -54,22 +55,25 @@ def puts(show: verdict.Show, store: stores.Store, quiet: Access, batch: Access) 
     return samples
 
 
+def for_each(numbers: Iterable[int], request: Callable[[int], object]) -> None:
+    with concurrent.futures.ThreadPoolExecutor(16) as pool:
+        list(pool.map(request, numbers))
+
+
 def flat(scene: Scene, size: int) -> dict[str, list[float]]:
     """Costs with `size` times 30,000 old versions and 400 users, and with 10 or 1,000 permissions."""
     call, name = functools.partial(scene.call, scene.at_leader), f"size{size}"
-    for _ in range(300 * size):
-        scene.fill(100, prefix=f"{name}/")
+    for_each(range(300 * size), lambda _: scene.fill(100, prefix=f"{name}/"))
     scene.fill(5_000, prefix="later/")
     listing = times_ms(scene.at_leader, scene.access, lambda _: busy.Request("GET", f"/v1/kv/{name}/?recurse"), 2)
-    for number in range(len(call("auth/user/list")["users"]), 400 * size):
-        call("auth/user/add", {"name": f"u{number}", "options": {"no_password": True}})
+    for_each(range(len(call("auth/user/list")["users"]), 400 * size),
+             lambda number: call("auth/user/add", {"name": f"u{number}", "options": {"no_password": True}}))
     role = times_ms(scene.at_leader, scene.access, lambda number: busy.Request(
         "POST", "/v3/auth/role/add", json.dumps({"name": f"{name}-{number}"}).encode()), 2)
     call("auth/user/add", {"name": name, "password": name})
     call("auth/user/grant", {"user": name, "role": f"{name}-0"})
-    for number in range(10 * size * size):
-        keys = {"key": busy.encoded(f"p{number}/"), "range_end": busy.encoded(f"p{number}0")}
-        call("auth/role/grant", {"name": f"{name}-0", "perm": keys})
+    for_each(range(10 * size * size), lambda number: call("auth/role/grant", {"name": f"{name}-0", "perm": {
+        "key": busy.encoded(f"p{number}/"), "range_end": busy.encoded(f"p{number}0")}}))
     user = Access(scene.access.ca, call("auth/authenticate", {"name": name, "password": name})["token"])
     watches = busy.flood(scene.show, user, [scene.at_worker], busy.Request("GET", "/v1/watch?consistent=p0/"), 300)
     used = []
