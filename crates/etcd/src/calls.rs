@@ -25,7 +25,12 @@ impl Etcd {
         let mut etcd = self.clone();
         // Only the node of the client knows what the client has asked for.
         etcd.wants_leader = wants_leader || self.is_forwarded;
-        let responses = handler(&etcd, requests).await?;
+        let pace = |messages: Responses| {
+            self.budget()
+                .pace(self.consumer().cloned(), messages)
+                .boxed()
+        };
+        let responses = pace(handler(&etcd, pace(requests)).await?);
         Ok(match wants_leader {
             true => while_led(self.service().clone(), responses),
             false => responses,

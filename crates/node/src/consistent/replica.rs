@@ -22,7 +22,7 @@ use super::failure::{Failure, Place};
 use super::lines::Writes;
 use super::policy::{Next, Policy};
 use super::reads::Reads;
-use super::renewals::{Batch, LEASES_MAX, Renewals};
+use super::renewals::{Batch, Renewals};
 use super::seen::Seen;
 use super::time::AgreedTime;
 use super::tuning::Tuning;
@@ -36,6 +36,8 @@ const GATHER: Duration = Duration::from_millis(20);
 /// So many such commands can be under way: those of 5 s. A renewal that had to wait for an earlier
 /// one would need one more sync of a slow disk.
 const BATCHES_MAX: usize = 250;
+/// So many renewals can be under way. They are ahead of every other client's next request.
+const RENEWING_MAX: u64 = 16_384;
 
 /// The state that this node keeps for the consistent entries.
 #[derive(Debug)]
@@ -137,7 +139,7 @@ impl Replica {
             changes: watch::Sender::default(),
             time: Mutex::default(),
             renewals: Renewals::default(),
-            renewers: Turns::new(LEASES_MAX as u64),
+            renewers: Turns::new(RENEWING_MAX),
             batches: Semaphore::new(BATCHES_MAX).into(),
             reads: Reads::new(),
             follower_reads: Reads::new(),

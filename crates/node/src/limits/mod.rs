@@ -11,5 +11,6 @@ pub(crate) mod pace;
 mod pass_turns;
 pub(crate) mod passes;
 pub(crate) mod peer_port;
+pub(crate) mod rounds;
 pub(crate) mod shares;
 pub(crate) mod turns;

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use tokio::sync::Semaphore;
 
+use super::rounds::Rounds;
 use super::shares::Consumer;
 use super::turns::Turns;
 use crate::mutex::lock;
@@ -15,6 +16,8 @@ const PASSES_MAX: usize = 4;
 #[derive(Debug)]
 pub(super) struct Passes {
     pub(super) all: Turns,
+    /// For long work that stays on its thread.
+    pub(super) rounds: Rounds,
     own: Mutex<BTreeMap<Consumer, Arc<Semaphore>>>,
 }
 
@@ -22,6 +25,7 @@ impl Passes {
     pub(super) fn new() -> Self {
         Self {
             all: Turns::new(PASSES_MAX as u64),
+            rounds: Rounds::new(),
             own: Mutex::default(),
         }
     }

@@ -3,9 +3,11 @@
 use std::panic::resume_unwind;
 
 use dui_kv::{Answer, Error, Query, Store};
+use futures_util::Stream;
 use tokio::task::spawn_blocking;
 
 use super::budget::Budget;
+use super::rounds::Rounds;
 use super::shares::Consumer;
 use crate::clock;
 
@@ -31,6 +33,20 @@ impl Budget {
             true => store.answer(&query),
             false => Box::pin(self.pass_for(client, move || store.answer(&query))).await,
         }
+    }
+
+    pub(crate) fn rounds(&self) -> Rounds {
+        self.passes().rounds.clone()
+    }
+
+    /// Lets other clients run amid a long burst of `messages`. One packet can hold thousands.
+    #[doc(hidden)]
+    pub fn pace<S: Stream + Unpin>(
+        &self,
+        client: Option<Consumer>,
+        messages: S,
+    ) -> impl Stream<Item = S::Item> + use<S> {
+        self.rounds().pace(client, messages)
     }
 
     /// Runs long work on a thread that may block. Only a few passes run at a time.

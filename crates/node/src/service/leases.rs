@@ -15,6 +15,7 @@ use super::forward::method::Method;
 use super::gathering::{Caller, Renewal};
 use super::route::{Call, Effect, Needs, Plan};
 use crate::consistent::Place;
+use crate::limits::rounds::STEP_ITEMS;
 
 /// The largest number of leases that one call renews.
 pub const RENEWALS_MAX: usize = 16_384;
@@ -226,11 +227,22 @@ impl Call for LeaseIds {
 
     async fn run(self, service: &Service) -> Result<Renewed, Error> {
         // At a revision that is read after the renewal, a lease might no longer exist.
-        let header = {
-            let (store, renewal) = (service.copy()?, Change::KeepAlive(self.clone()));
-            service.permit(&store, |rights| store.permits(rights, &renewal))?;
-            Some(service.header(store.revision())?)
+        let header = Some(service.header(service.copy()?.revision())?);
+        let permit = |ids: &[i64]| {
+            let (store, renewal) = (service.copy()?, Change::KeepAlive(Self { ids: ids.into() }));
+            service.permit(&store, |rights| store.permits(rights, &renewal))
         };
+        let mut steps = self.ids.chunks(STEP_ITEMS);
+        permit(steps.next().unwrap_or_default())?;
+        for ids in steps {
+            service
+                .node()
+                .budget
+                .rounds()
+                .next(Some(service.caller()))
+                .await;
+            permit(ids)?;
+        }
         let ttls = service
             .replica()
             .keep_all_alive(Some(service.caller()), self.ids)

@@ -10,14 +10,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use dui_kv::{KeySet, Store, WatchCreateRequest};
 use dui_managers::ids::ClusterId;
 use tokio::sync::{Notify, watch};
-use tokio::task::{JoinSet, yield_now};
+use tokio::task::yield_now;
 
 use super::answer::Answer;
 use super::messages::RequestUnion;
 use super::streams::Streams;
 use crate::limits::budget::Budget;
+use crate::limits::rounds::Rounds;
 use crate::limits::shares::Consumer;
-use crate::limits::turns::Turns;
 use crate::service::error::Error;
 
 /// The watches of all clients of this node. A clone is cheap.
@@ -32,8 +32,8 @@ struct Shared {
     changes: Box<dyn Fn() -> Option<watch::Receiver<()>> + Send + Sync>,
     /// Signals that the rights of clients may have changed.
     reviews: watch::Sender<()>,
-    /// See [`Feed::await_turn`].
-    replays: Turns,
+    /// For the watches that replay the history.
+    replays: Rounds,
     state: Mutex<State>,
 }
 
@@ -59,7 +59,7 @@ impl Feeds {
             copy: Box::new(copy),
             changes: Box::new(changes),
             reviews: watch::Sender::default(),
-            replays: Turns::new(1),
+            replays: Rounds::new(),
             state: Mutex::default(),
         }))
     }
@@ -254,7 +254,7 @@ impl Feed {
         loop {
             self.feeds.follow();
             if self.feeds.with(self.stream, |it| it.replays(self.stream))? {
-                self.await_turn().await;
+                self.feeds.0.replays.clone().next(self.client.clone()).await;
             }
             let next = |streams: &mut Streams| {
                 streams
@@ -271,19 +271,6 @@ impl Feed {
                 None => self.woken.notified().await,
             }
         }
-    }
-
-    /// Lets one replay go on in each round of a thread's tasks, and clients take turns. Hundreds of
-    /// replays in one round would hold up heartbeats and renewals for seconds.
-    async fn await_turn(&self) {
-        let (replays, client) = (self.feeds.0.replays.clone(), self.client.clone());
-        // A task of its own passes the turn on, even if a slow client keeps this stream from running.
-        let mut round = JoinSet::new();
-        round.spawn(async move {
-            let _turn = replays.take(client, 1).await;
-            yield_now().await;
-        });
-        round.join_next().await;
     }
 
     /// Reads a revision with very many changes on another thread, without the lock of all streams.
@@ -334,6 +321,7 @@ mod tests {
     use dui_kv::{Change, Command, PutRequest};
     use futures_util::FutureExt;
     use tokio::runtime::{Builder, Runtime};
+    use tokio::task::JoinSet;
     use tokio::time::timeout;
 
     use super::*;
