@@ -30,7 +30,12 @@ impl Etcd {
                 .pace(self.consumer().cloned(), messages)
                 .boxed()
         };
-        let responses = pace(handler(&etcd, pace(requests)).await?);
+        let requests = match method.handler {
+            // Renewals pace themselves: a pause here would split a burst among several commits.
+            Handler::Each(_) => requests,
+            _ => pace(requests),
+        };
+        let responses = pace(handler(&etcd, requests).await?);
         Ok(match wants_leader {
             true => while_led(self.service().clone(), responses),
             false => responses,

@@ -5,7 +5,7 @@ use std::pin::pin;
 
 use bytes::Bytes;
 use dui_kv::{Body, Change, LeaseTtl, Response};
-use dui_node::service::{LeaseId, LeaseQuery, RENEWALS_MAX, Service};
+use dui_node::service::{LeaseId, LeaseQuery, RENEWALS_MAX};
 use futures_util::FutureExt;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use tonic::Status;
@@ -44,13 +44,10 @@ pub(crate) async fn keep_alive(etcd: &Etcd, requests: Requests) -> Result<Respon
         ids: Vec::new(),
         end: None,
     };
-    let batches = stream::try_unfold(
-        (etcd.service().clone(), arrived),
-        |(service, mut arrived)| async move {
-            let responses = arrived.renew(&service).await?;
-            Ok::<_, Status>(responses.map(|responses| (responses, (service, arrived))))
-        },
-    );
+    let batches = stream::try_unfold((etcd.clone(), arrived), |(etcd, mut arrived)| async move {
+        let responses = arrived.renew(&etcd).await?;
+        Ok::<_, Status>(responses.map(|responses| (responses, (etcd, arrived))))
+    });
     Ok(Box::pin(batches.try_flatten()))
 }
 
@@ -63,20 +60,28 @@ struct Arrived {
 }
 
 impl Arrived {
-    async fn renew(&mut self, service: &Service) -> Result<Option<Responses>, Status> {
+    async fn renew(&mut self, etcd: &Etcd) -> Result<Option<Responses>, Status> {
+        let pace = |done| etcd.budget().pace_renewals(etcd.consumer(), done);
         if self.ids.is_empty() && self.has_room() {
             self.gather().await;
         }
-        while self.has_room() && self.gather().now_or_never().is_some() {}
+        while self.has_room() && self.gather().now_or_never().is_some() {
+            pace(self.ids.len()).await;
+        }
         let ids = mem::take(&mut self.ids);
         if ids.is_empty() {
             return self.end.take().transpose().map(|_| None);
         }
-        let mut renewing = pin!(service.renew(ids.clone()));
+        let mut renewing = pin!(etcd.service().renew(ids.clone()));
         let renewed = loop {
+            let has_room = self.has_room();
+            let gathering = async {
+                self.gather().await;
+                pace(self.ids.len()).await;
+            };
             tokio::select! {
                 biased;
-                () = self.gather(), if self.has_room() => {}
+                () = gathering, if has_room => {}
                 renewed = &mut renewing => break renewed.map_err(status)?,
             }
         };

@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use crate::service::Error;
 
 /// A command takes no further call when it has this many leases. They need 640 KiB.
-const LEASES_MAX: usize = 65_536;
+pub(super) const LEASES_MAX: usize = 65_536;
 
 /// The time to live of each lease of one call.
 pub(super) type Renewed = Result<Vec<i64>, Error>;

@@ -22,11 +22,12 @@ use super::failure::{Failure, Place};
 use super::lines::Writes;
 use super::policy::{Next, Policy};
 use super::reads::Reads;
-use super::renewals::{Batch, Renewals};
+use super::renewals::{Batch, LEASES_MAX, Renewals};
 use super::seen::Seen;
 use super::time::AgreedTime;
 use super::tuning::Tuning;
 use crate::clock;
+use crate::limits::allowance::Allowance;
 use crate::limits::shares::Consumer;
 use crate::limits::turns::Turns;
 use crate::service::Error;
@@ -36,8 +37,8 @@ const GATHER: Duration = Duration::from_millis(20);
 /// So many such commands can be under way: those of 5 s. A renewal that had to wait for an earlier
 /// one would need one more sync of a slow disk.
 const BATCHES_MAX: usize = 250;
-/// So many renewals can be under way. They are ahead of every other client's next request.
-const RENEWING_MAX: u64 = 16_384;
+/// So many renewals of one client can be under way. They are ahead of the others' requests.
+const RENEWING_MAX: usize = LEASES_MAX / 4;
 
 /// The state that this node keeps for the consistent entries.
 #[derive(Debug)]
@@ -53,6 +54,7 @@ pub(crate) struct Replica {
     renewals: Renewals,
     /// Keeps a flood of renewals from delaying those of other clients.
     renewers: Turns,
+    renewing: Allowance,
     batches: Arc<Semaphore>,
     reads: Reads<Result<Store, Failure>>,
     follower_reads: Reads<Result<Store, Failure>>,
@@ -139,7 +141,8 @@ impl Replica {
             changes: watch::Sender::default(),
             time: Mutex::default(),
             renewals: Renewals::default(),
-            renewers: Turns::new(RENEWING_MAX),
+            renewers: Turns::new(LEASES_MAX as u64),
+            renewing: Allowance::new(RENEWING_MAX),
             batches: Semaphore::new(BATCHES_MAX).into(),
             reads: Reads::new(),
             follower_reads: Reads::new(),
@@ -406,6 +409,7 @@ impl Replica {
         }
         self.led_group()?;
         self.writes.note_renewal(client.clone());
+        let _own = self.renewing.take(client.as_ref(), leases.len()).await;
         let _turn = self.renewers.take(client, leases.len() as u64).await;
         let (renewed, is_first) = self.renewals.add(leases);
         if is_first {

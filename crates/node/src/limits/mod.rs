@@ -1,6 +1,7 @@
 //! Limits: shares out connections, open files, memory and time.
 
 pub(crate) mod admission;
+pub(crate) mod allowance;
 pub(crate) mod budget;
 pub(crate) mod buffer;
 pub(crate) mod descriptors;

@@ -1,14 +1,8 @@
 //! Pass turns: whose long pass over the entries may run.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
-
-use tokio::sync::Semaphore;
-
+use super::allowance::Allowance;
 use super::rounds::Rounds;
-use super::shares::Consumer;
 use super::turns::Turns;
-use crate::mutex::lock;
 
 /// How many passes run at a time. One client gets one less, because a pass can take seconds.
 const PASSES_MAX: usize = 4;
@@ -16,25 +10,20 @@ const PASSES_MAX: usize = 4;
 #[derive(Debug)]
 pub(super) struct Passes {
     pub(super) all: Turns,
+    pub(super) own: Allowance,
     /// For long work that stays on its thread.
-    pub(super) rounds: Rounds,
-    own: Mutex<BTreeMap<Consumer, Arc<Semaphore>>>,
+    pub(super) streams: Rounds,
+    /// The same for renewals, which must not wait behind their client's watches.
+    pub(super) renewals: Rounds,
 }
 
 impl Passes {
     pub(super) fn new() -> Self {
         Self {
             all: Turns::new(PASSES_MAX as u64),
-            rounds: Rounds::new(),
-            own: Mutex::default(),
+            own: Allowance::new(PASSES_MAX - 1),
+            streams: Rounds::new(),
+            renewals: Rounds::new(),
         }
-    }
-
-    pub(super) fn of(&self, client: &Consumer) -> Arc<Semaphore> {
-        let mut own = lock(&self.own);
-        own.retain(|_, it| Arc::strong_count(it) > 1);
-        own.entry(client.clone())
-            .or_insert_with(|| Semaphore::new(PASSES_MAX - 1).into())
-            .clone()
     }
 }

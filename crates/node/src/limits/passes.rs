@@ -7,7 +7,7 @@ use futures_util::Stream;
 use tokio::task::spawn_blocking;
 
 use super::budget::Budget;
-use super::rounds::Rounds;
+use super::rounds::STEP_ITEMS;
 use super::shares::Consumer;
 use crate::clock;
 
@@ -35,8 +35,12 @@ impl Budget {
         }
     }
 
-    pub(crate) fn rounds(&self) -> Rounds {
-        self.passes().rounds.clone()
+    /// Lets other clients run after each step of a long row of renewals, of which `done` are behind.
+    #[doc(hidden)]
+    pub async fn pace_renewals(&self, client: Option<&Consumer>, done: usize) {
+        if done > 0 && done.is_multiple_of(STEP_ITEMS) {
+            self.passes().renewals.clone().next(client.cloned()).await;
+        }
     }
 
     /// Lets other clients run amid a long burst of `messages`. One packet can hold thousands.
@@ -46,7 +50,7 @@ impl Budget {
         client: Option<Consumer>,
         messages: S,
     ) -> impl Stream<Item = S::Item> + use<S> {
-        self.rounds().pace(client, messages)
+        self.passes().streams.clone().pace(client, messages)
     }
 
     /// Runs long work on a thread that may block. Only a few passes run at a time.
@@ -62,10 +66,7 @@ impl Budget {
         client: Option<&Consumer>,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> T {
-        let own = match client {
-            Some(client) => self.passes().of(client).acquire_owned().await.ok(),
-            None => None,
-        };
+        let own = self.passes().own.take(client, 1).await;
         let turn = (own, self.passes().all.take(client.cloned(), 1).await);
         let (budget, client) = (self.clone(), client.cloned());
         // The work goes on if the caller is cancelled, so the work holds the turn.

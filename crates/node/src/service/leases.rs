@@ -232,21 +232,14 @@ impl Call for LeaseIds {
             let (store, renewal) = (service.copy()?, Change::KeepAlive(Self { ids: ids.into() }));
             service.permit(&store, |rights| store.permits(rights, &renewal))
         };
-        let mut steps = self.ids.chunks(STEP_ITEMS);
+        let (mut steps, caller) = (self.ids.chunks(STEP_ITEMS), Some(service.caller()));
         permit(steps.next().unwrap_or_default())?;
         for ids in steps {
-            service
-                .node()
-                .budget
-                .rounds()
-                .next(Some(service.caller()))
-                .await;
+            let budget = &service.node().budget;
+            budget.pace_renewals(caller.as_ref(), STEP_ITEMS).await;
             permit(ids)?;
         }
-        let ttls = service
-            .replica()
-            .keep_all_alive(Some(service.caller()), self.ids)
-            .await?;
+        let ttls = service.replica().keep_all_alive(caller, self.ids).await?;
         Ok(Renewed { header, ttls })
     }
 }

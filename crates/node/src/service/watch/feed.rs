@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use dui_kv::{KeySet, Store, WatchCreateRequest};
 use dui_managers::ids::ClusterId;
+use futures_util::future::BoxFuture;
 use tokio::sync::{Notify, watch};
 use tokio::task::yield_now;
 
@@ -104,6 +105,7 @@ impl Feeds {
             woken: streams.open(stream, client.cloned()),
             feeds: self.clone(),
             client: client.cloned(),
+            round: None.into(),
             stream,
         })
     }
@@ -199,6 +201,8 @@ impl Drop for Follower {
 pub(crate) struct Feed {
     feeds: Feeds,
     client: Option<Consumer>,
+    /// The round that a replay waits for. It keeps its place if [`Self::next`] is cancelled.
+    round: tokio::sync::Mutex<Option<BoxFuture<'static, ()>>>,
     stream: u64,
     woken: Arc<Notify>,
 }
@@ -254,7 +258,12 @@ impl Feed {
         loop {
             self.feeds.follow();
             if self.feeds.with(self.stream, |it| it.replays(self.stream))? {
-                self.feeds.0.replays.clone().next(self.client.clone()).await;
+                let mut round = self.round.lock().await;
+                let (replays, client) = (self.feeds.0.replays.clone(), self.client.clone());
+                round
+                    .get_or_insert_with(|| Box::pin(replays.next(client)))
+                    .await;
+                *round = None;
             }
             let next = |streams: &mut Streams| {
                 streams

@@ -1,0 +1,58 @@
+//! Allowance: how much of something each client may have under way, whatever the others have.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use super::shares::Consumer;
+use crate::mutex::lock;
+
+#[derive(Debug)]
+pub(crate) struct Allowance {
+    most: usize,
+    clients: Mutex<BTreeMap<Consumer, Arc<Semaphore>>>,
+}
+
+impl Allowance {
+    pub(crate) fn new(most: usize) -> Self {
+        let clients = Mutex::default();
+        Self { most, clients }
+    }
+
+    /// Waits until `client` may have `amount` more. The node itself has no limit.
+    pub(crate) async fn take(
+        &self,
+        client: Option<&Consumer>,
+        amount: usize,
+    ) -> Option<OwnedSemaphorePermit> {
+        let amount = amount.min(self.most) as u32;
+        self.of(client?).acquire_many_owned(amount).await.ok()
+    }
+
+    fn of(&self, client: &Consumer) -> Arc<Semaphore> {
+        let mut clients = lock(&self.clients);
+        clients.retain(|_, it| Arc::strong_count(it) > 1);
+        let own = clients.entry(client.clone());
+        own.or_insert_with(|| Semaphore::new(self.most).into())
+            .clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn a_client_at_its_limit_holds_up_only_itself() {
+        let allowance = Allowance::new(4);
+        let [ann, bo] = [1, 2].map(|it| Consumer::Host([it; 4].into()));
+        let take = |client, amount| allowance.take(Some(client), amount).now_or_never();
+        let all = take(&ann, 9);
+        assert!(all.is_some() && take(&ann, 1).is_none() && take(&bo, 4).is_some());
+        drop(all);
+        assert!(take(&ann, 1).is_some());
+    }
+}
