@@ -69,7 +69,7 @@ class Neighbours(unittest.TestCase):
             _, text = scene.send(small, "POST", "/v3/kv/put", json.dumps(busy.put("small/etcd", 9_000)), place)
             self.assertRegex(text.decode(), "database space exceeded.*--quota is 102400")
         scene.condition("token_nearly_full", "small")
-        self.assertGreater(max(scene.metric("dui_token_quota_ratio")), 0.9)
+        net.wait_for("the gauge has all puts", lambda: max(scene.metric("dui_token_quota_ratio")) > 0.9, PATIENCE_S)
         scene.logged(event="request_limited", principal="small", operation="Put", key="small/9000-11")
         scene.json(small, "DELETE", "/v1/consistent/small/9000-0")
         scene.json(small, "PUT", "/v1/consistent/small/again", b"v" * 9_000)
