@@ -314,9 +314,12 @@ fn managers_whose_logs_have_stopped_on_full_disks_name_no_leader() {
     for filler in &fillers {
         std::fs::write(filler, vec![0; 64 << 20]).unwrap_err();
     }
-    nodes
-        .iter()
-        .for_each(|node| is_unready_for(node, "disk_full"));
+    for node in &nodes {
+        // A node that has measured its disk while it filled has only a warning so far.
+        let sample = "dui_condition{condition=\"disk_full\"}";
+        eventually(sample, || metric(node, sample).filter(|level| *level == 3));
+        is_unready_for(node, "disk_full");
+    }
     // NOSPACE admits deletes, and their records need space too.
     let delete = format!(r#"{{"key":"{}"}}"#, "AAAA".repeat(250_000));
     eventually("most logs stop", || {
