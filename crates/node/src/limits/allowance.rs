@@ -1,6 +1,6 @@
 //! Allowance: how much of something each client may have under way, whatever the others have.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -11,7 +11,7 @@ use crate::mutex::lock;
 #[derive(Debug)]
 pub(crate) struct Allowance {
     most: usize,
-    clients: Mutex<BTreeMap<Consumer, Arc<Semaphore>>>,
+    clients: Mutex<HashMap<Consumer, Arc<Semaphore>>>,
 }
 
 impl Allowance {
@@ -32,7 +32,12 @@ impl Allowance {
 
     fn of(&self, client: &Consumer) -> Arc<Semaphore> {
         let mut clients = lock(&self.clients);
-        clients.retain(|_, it| Arc::strong_count(it) > 1);
+        // Idle clients go when the table would grow, so a call costs the same beside many.
+        if clients.len() == clients.capacity() {
+            clients.retain(|_, it| Arc::strong_count(it) > 1);
+            let active = clients.len();
+            clients.reserve(active);
+        }
         let own = clients.entry(client.clone());
         own.or_insert_with(|| Semaphore::new(self.most).into())
             .clone()
@@ -54,5 +59,14 @@ mod tests {
         assert!(all.is_some() && take(&ann, 1).is_none() && take(&bo, 4).is_some());
         drop(all);
         assert!(take(&ann, 1).is_some());
+    }
+
+    #[test]
+    fn idle_clients_are_forgotten() {
+        let allowance = Allowance::new(1);
+        for number in 0..10_000_u32 {
+            allowance.of(&Consumer::Host(number.to_be_bytes().into()));
+        }
+        assert!(lock(&allowance.clients).len() < 10);
     }
 }
