@@ -45,6 +45,9 @@ class Neighbours(unittest.TestCase):
         scene = Scene(self.stage)
         quiet, batch = self.quiet(scene), scene.token("batch", "batch/")
         with faults.slow_syncs(self.stage, [it.pid for it in scene.members], 1_800_000):
+            log = self.stage.dir / "renewer.log"
+            renewer = quiet.access.command(lab.DEBIAN_PYTHON, lab.REPO / "tests/neighbours/renewer.py")
+            streams = [self.stage.spawn([*renewer, it, "20", "3"], log) for it in (scene.at_leader, scene.at_worker)]
             quiet.check()
             large = busy.Request("PUT", "/v1/consistent/batch/large", b"v" * 300_000)
             flood = busy.flood(self.stage, batch, [scene.at_leader], large, 60)
@@ -52,7 +55,8 @@ class Neighbours(unittest.TestCase):
             net.wait_for("two files of the log are full", lambda: quiet.check_locks()
                          and max(scene.metric("dui_store_bytes")) > first + 3_000_000, PATIENCE_S)
             flood.end()
-        self.assertRegex(scene.logged(event="request_slow", principal="quiet")["operation"], "Put|Renew")
+            self.assertEqual([it.wait(PATIENCE_S) for it in streams], [0, 0], log.read_text())
+        self.assertRegex(scene.logged(event="request_slow", principal="quiet")["operation"], "Grant|Put|Renew")
 
     def test_no_token_passes_its_quota_or_fills_the_store(self):
         scene = Scene(self.stage, "--quota-bytes", "4MiB")
