@@ -11,8 +11,8 @@ use dui_raft::simulation::{CopyBug, spawn};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::process::Process;
-use crate::trial::{Mistake, found, is_settled, simulate};
-use crate::waiting::until;
+use crate::trial::{Mistake, found, simulate};
+use crate::waiting::{is_settled, until};
 use crate::world::{FOUNDERS, World};
 
 pub(crate) const MS: Duration = Duration::from_millis(1);

@@ -9,6 +9,7 @@ mod damage;
 #[cfg(test)]
 mod election_tests;
 mod faults;
+mod half_dead;
 mod holder;
 mod lessee;
 mod life;

@@ -10,8 +10,6 @@ use std::time::Duration;
 
 use dui_core::NodeId;
 use dui_kv::Store;
-use dui_managers::version::ClusterVersion;
-use dui_raft::group::Fitness;
 use dui_raft::simulation::{Bug, CopyBug, seeded, spawn};
 use tokio::runtime::Builder;
 use tokio::task::JoinHandle;
@@ -23,9 +21,9 @@ use crate::process::{KIND, LeaderBug, Process};
 use crate::record::Broken;
 use crate::supervisor::supervise;
 use crate::theme::Theme;
-use crate::waiting::{broken, until};
+use crate::waiting::{broken, is_settled, until};
 use crate::world::{FOUNDERS, MANAGERS, World};
-use crate::{holder, lessee, migrator, rolling, small_disk, upgrade};
+use crate::{half_dead, holder, lessee, migrator, rolling, small_disk, upgrade};
 
 const CLIENTS: usize = 4;
 const LESSEES: i64 = 2;
@@ -42,7 +40,7 @@ pub(crate) enum Mistake {
 }
 
 impl Mistake {
-    pub(crate) const ALL: [Self; 15] = [
+    pub(crate) const ALL: [Self; 16] = [
         Self::Group("skipped-read-index", Bug::SkippedReadIndex),
         Self::Group("early-acknowledgement", Bug::EarlyAcknowledgement),
         Self::Leader("lease-restart", LeaderBug::RenewsLeases),
@@ -58,6 +56,7 @@ impl Mistake {
         Self::Copy("assumed-version", CopyBug::AssumedVersion),
         Self::Copy("ignored-disks", CopyBug::IgnoredDisks),
         Self::Copy("refused-deletion", CopyBug::RefusedDeletion),
+        Self::Copy("stubborn-leader", CopyBug::StubbornLeader),
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -151,6 +150,9 @@ async fn run(world: &Arc<World>) -> Result<(), Broken> {
     world.tell("everything works again");
     world.end_trouble();
     until("a leader serves reads", async || recover(world).await).await?;
+    if world.theme == Theme::Plain {
+        half_dead::happen(world).await?;
+    }
     world.end();
     for client in clients {
         let ended = client.await;
@@ -232,22 +234,6 @@ async fn has_no_lease(world: &World) -> bool {
     };
     let store = leader.read().await;
     store.is_some_and(|store| store.leases().next().is_none())
-}
-
-/// Whether all voters are fit, at the newest version, and have applied the last record of the leader.
-pub(crate) fn is_settled(world: &World) -> bool {
-    let Some(leader) = world.leader() else {
-        return false;
-    };
-    let status = leader.status();
-    let mut voters = status.voters.iter().map(|id| world.process(*id));
-    voters.all(|voter| {
-        voter.is_some_and(|voter| {
-            voter.status().applied == status.last
-                && voter.group.fitness() == Fitness::Fit
-                && voter.group.version() == ClusterVersion::NEWEST
-        })
-    })
 }
 
 /// Checks that two managers have the same entries if they have applied the same log records.

@@ -2,9 +2,12 @@
 
 use std::time::Duration;
 
+use dui_managers::version::ClusterVersion;
+use dui_raft::group::Fitness;
 use tokio::time::{sleep, timeout};
 
 use crate::record::Broken;
+use crate::world::World;
 
 /// The longest time that a trial waits for a condition, such as the election of a leader.
 const PATIENCE: Duration = Duration::from_secs(90);
@@ -24,4 +27,20 @@ pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) -> R
 
 pub(crate) fn broken(rule: &'static str, what: String) -> Broken {
     Broken { rule, what }
+}
+
+/// Whether all voters are fit, at the newest version, and have applied the last record of the leader.
+pub(crate) fn is_settled(world: &World) -> bool {
+    let Some(leader) = world.leader() else {
+        return false;
+    };
+    let status = leader.status();
+    let mut voters = status.voters.iter().map(|id| world.process(*id));
+    voters.all(|voter| {
+        voter.is_some_and(|voter| {
+            voter.status().applied == status.last
+                && voter.group.fitness() == Fitness::Fit
+                && voter.group.version() == ClusterVersion::NEWEST
+        })
+    })
 }

@@ -22,6 +22,8 @@ pub(crate) const MANAGERS: [NodeId; 5] = [NodeId(1), NodeId(2), NodeId(3), NodeI
 /// These managers create the group.
 pub(crate) const FOUNDERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
+const NARROW_BYTES: usize = 1_400;
+const STARVED_MS: u64 = 210;
 /// The longest delay of a late message, in ms.
 const LATE_MS: u64 = 300;
 /// The longest further delay of each message on a link that reorders, in ms.
@@ -42,6 +44,10 @@ const TWICE_PPM: u32 = 10_000;
 pub(crate) struct Trouble {
     /// Pairs of managers. Messages from the first manager of a pair do not reach the second.
     pub(crate) cut: BTreeSet<(NodeId, NodeId)>,
+    /// The same for messages of more than [`NARROW_BYTES`].
+    pub(crate) narrow: BTreeSet<(NodeId, NodeId)>,
+    /// These managers run only once in [`STARVED_MS`], so messages to them wait.
+    pub(crate) starved: BTreeSet<NodeId>,
     /// These managers send at most this many Mbit/s.
     pub(crate) thin: BTreeMap<NodeId, u64>,
     /// The messages of these managers overtake each other all the time.
@@ -191,9 +197,16 @@ impl World {
     pub(crate) async fn travel(&self, from: NodeId, to: NodeId, bytes: usize, usual_ms: u64) {
         let rate = self.trouble().thin.get(&from).copied();
         let queued = self.links().entry(from).or_default().send(bytes, rate);
-        match self.delay(from, to, usual_ms) {
+        let fits = bytes <= NARROW_BYTES || !self.trouble().narrow.contains(&(from, to));
+        match self.delay(from, to, usual_ms).filter(|_| fits) {
             Some(delay) => sleep(queued + delay).await,
             None => std::future::pending().await,
+        }
+        let is_starved = self.trouble().starved.contains(&to);
+        self.process(to)
+            .inspect(|it| it.group.set_starved(is_starved));
+        if is_starved {
+            self.wait(STARVED_MS).await;
         }
     }
 

@@ -56,6 +56,10 @@ pub enum CopyBug {
     FloodedLink,
     /// A leader takes a follower that waits for its disk for one that does not answer.
     IgnoredSync,
+    /// A leader keeps the lead while its heartbeats arrive, whatever else fails.
+    StubbornLeader,
+    /// A leader gives way although no other one would do better.
+    NervousLeader,
 }
 
 impl CopyBug {

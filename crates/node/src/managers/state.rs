@@ -185,6 +185,7 @@ impl ManagersState {
         let site = self.site.get()?.clone();
         Some(Site {
             is_fit: self.group().is_some_and(|it| it.fitness() == Fitness::Fit),
+            is_favoured: site.is_favoured && !self.group().is_some_and(|it| it.shuns_lead()),
             ..site
         })
     }

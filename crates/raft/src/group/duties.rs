@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::future::join3;
+use futures_util::future::{join3, join4};
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, timeout};
@@ -57,7 +57,7 @@ impl Group {
         let mut metrics = self.raft.server_metrics();
         let duties = async {
             if self.loaded.clone().wait().await.is_ok() {
-                join3(self.arrive(), self.check(), self.lead()).await;
+                join4(self.arrive(), self.check(), self.lead(), self.give_way()).await;
             }
         };
         tokio::select! {
@@ -92,7 +92,7 @@ impl Group {
         }
     }
 
-    async fn until_leading(&self, leads: bool) {
+    pub(super) async fn until_leading(&self, leads: bool) {
         let mut metrics = self.raft.server_metrics();
         while (metrics.borrow_watched().state == ServerState::Leader) != leads {
             if metrics.changed().await.is_err() {
@@ -126,15 +126,15 @@ impl Group {
     }
 
     /// Hands leadership to the fit voter with the longest log, if there is one.
-    async fn step_aside(&self, reason: &str) {
+    pub(super) async fn step_aside(&self, reason: &str) {
         let status = self.watch_status().status();
         let fit = self
             .reports()
             .into_iter()
-            .filter(|(id, it)| it.is_fit && status.voters.contains(id));
+            .filter(|(id, it)| it.is_fit && *id != self.me() && status.voters.contains(id));
         let successor = fit
-            .map(|(id, _)| id)
-            .max_by_key(|id| status.matched.get(id));
+            .max_by_key(|(id, it)| (!it.is_starved(), status.matched.get(id)))
+            .map(|(id, _)| id);
         let Some(to) = successor.filter(|_| status.leads) else {
             return;
         };

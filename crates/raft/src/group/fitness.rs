@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use super::Group;
 use super::following::Following;
+use super::transfer::SYNCING_MAX;
 use crate::bugs::CopyBug;
 use crate::lock::lock;
 
@@ -56,6 +57,9 @@ impl Group {
     pub fn fitness(&self) -> Fitness {
         let (records, following) = self.following();
         let is_recent = |at: Instant| at.elapsed() < self.patience();
+        // A record takes up to two syncs, and a mark is pursued only after the one before it.
+        let syncs = || (self.store.log.metrics().fsync_time_last * 4).min(SYNCING_MAX);
+        let keeps_up = |at: Instant| is_recent(at) || at.elapsed() < syncs();
         let since = self.store.log.waited();
         match following.latest.filter(|(at, _)| is_recent(*at)) {
             _ if self.fault().is_some() => Fitness::Diverged,
@@ -64,7 +68,7 @@ impl Group {
             _ if !self.loaded.is_over() => Fitness::Loading,
             None => Fitness::Unled,
             Some(_) if CopyBug::HastyReadiness.is_made() => Fitness::Fit,
-            Some((_, wanted)) => match following.followed.map(is_recent) {
+            Some((_, wanted)) => match following.followed.map(keeps_up) {
                 Some(true) if following.is_checked => Fitness::Fit,
                 Some(true) => Fitness::Loading,
                 _ if self.raft.is_leader() => Fitness::Stalled,

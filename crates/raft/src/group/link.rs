@@ -163,6 +163,9 @@ impl Link {
         follows: bool,
     ) -> RpcResult<Vec<u8>> {
         let network = &self.network;
+        if network.peers.is_silent() {
+            return Err(unreachable("this leader waits for a successor"));
+        }
         let records = network.log.records(&request.entries).await;
         let records = records.ok_or_else(|| unreachable("these records have left the log"))?;
         if let Some(needed) = records.iter().map(|record| record.version).max() {

@@ -20,6 +20,8 @@ mod duties;
 mod fitness;
 mod following;
 mod fragments;
+mod giving_way;
+mod handicap;
 mod link;
 mod network;
 mod parts;
@@ -149,6 +151,7 @@ pub struct Group {
     condemned: Arc<SetOnce<LogFault>>,
     /// See [`Self::set_campaigning`].
     campaigns: Arc<sync::Mutex<bool>>,
+    handicap: Arc<sync::Mutex<handicap::Handicap>>,
 }
 
 impl Group {
@@ -236,6 +239,7 @@ impl Group {
             holding_back: Arc::default(),
             condemned: Arc::default(),
             campaigns: Arc::new(true.into()),
+            handicap: Arc::default(),
         };
         // Load the state only after `Raft::build`. During `build`, openraft asks for the current
         // snapshot. The result must be the snapshot that is stored on disk. If the state were
@@ -514,7 +518,7 @@ impl Group {
         let campaigns = lock(&self.campaigns);
         self.raft
             .runtime_config()
-            .elect(*campaigns && !self.abstains());
+            .elect(*campaigns && !self.abstains() && !self.network.peers.is_silent());
     }
 
     /// Sends clients to another leader if this manager's copy is wrong.

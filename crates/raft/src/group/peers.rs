@@ -20,6 +20,8 @@ pub(super) struct Peers {
     all: Mutex<BTreeMap<NodeId, Peer>>,
     /// Whether this manager leads, and no majority answers it.
     pub(super) is_alone: AtomicBool,
+    /// Whether this leader sends no heartbeats and no records. See `giving_way`.
+    pub(super) is_silent: AtomicBool,
     /// A follower that lacks a record below this index gets a snapshot. See `compaction`.
     pub(super) first_sent: AtomicU64,
 }
@@ -35,6 +37,8 @@ struct Peer {
     window: Option<Window>,
     /// When it last said that it waits for its disk.
     syncing: Option<Instant>,
+    /// When it last confirmed bytes of a transfer.
+    confirmed: Option<Instant>,
 }
 
 impl Peers {
@@ -69,6 +73,19 @@ impl Peers {
 
     pub(super) fn syncing(&self, id: NodeId) -> Option<Instant> {
         self.with(id, |peer| peer.syncing)
+    }
+
+    pub(super) fn is_silent(&self) -> bool {
+        self.is_silent.load(Ordering::Relaxed)
+    }
+
+    /// The last sign that it gets what this manager sends.
+    pub(super) fn advanced(&self, id: NodeId) -> Option<Instant> {
+        self.with(id, |peer| peer.confirmed.max(peer.syncing))
+    }
+
+    pub(super) fn handle_confirmed(&self, id: NodeId, at: Instant) {
+        self.with(id, |peer| peer.confirmed = Some(at));
     }
 
     pub(super) fn window(&self, id: NodeId) -> Option<Window> {

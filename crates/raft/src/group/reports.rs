@@ -7,6 +7,7 @@ use dui_managers::version::ClusterVersion;
 
 use super::{DiskUse, Fitness, Group, Report};
 use crate::bugs::CopyBug;
+use crate::lock::lock;
 
 /// An older report says nothing about the present.
 const FRESH: Duration = Duration::from_secs(3);
@@ -38,6 +39,7 @@ impl Group {
             is_fit: fitness == Fitness::Fit,
             disk_hangs: matches!(fitness, Fitness::DiskHangs { .. }),
             disk: Some(DiskUse::of(&self.store)),
+            is_starved: Some(lock(&self.handicap).starved_since.is_some()),
         }
     }
 }

@@ -178,6 +178,7 @@ impl<'a> Transfer<'a> {
             }
         };
         self.progressed = Instant::now();
+        peers.handle_confirmed(to, self.progressed);
         self.bytes -= flight.bytes;
         self.answered.fetch_sub(flight.bytes, Ordering::Relaxed);
         let reply = self.link.hear(&bytes);

@@ -273,6 +273,9 @@ pub struct Report {
     /// `None` if it does not run the group.
     #[prost(message, optional, tag = "4")]
     pub disk: Option<DiskUse>,
+    /// Whether it often has to wait for its host. `None` from an older manager.
+    #[prost(bool, optional, tag = "5")]
+    pub(crate) is_starved: Option<bool>,
 }
 
 /// How far a manager has come with the comparison of copies. The numbers are log indexes.

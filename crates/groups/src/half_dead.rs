@@ -1,0 +1,121 @@
+//! Half-dead: some links of a minority lose all messages or the large ones, in one direction or in
+//! both. The majority is well connected, so writes must resume while the fault lasts.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use dui_core::NodeId;
+use tokio::time::{sleep, timeout};
+
+use crate::faults::{CHANGE_MAX, ballast};
+use crate::record::Broken;
+use crate::waiting::{broken, is_settled, until};
+use crate::world::{MANAGERS, World};
+
+const RESUME_MAX: Duration = Duration::from_secs(10);
+const TRY_MAX: Duration = Duration::from_millis(800);
+
+pub(crate) async fn happen(world: &World) -> Result<(), Broken> {
+    let voters = BTreeSet::from_iter(MANAGERS.into_iter().take(3 + 2 * world.below(2) as usize));
+    let are_seated = async || {
+        let Some(leader) = world.leader() else {
+            return false;
+        };
+        if leader.status().voters != voters || leader.status().is_changing() {
+            _ = timeout(CHANGE_MAX, leader.set_voters(&voters)).await;
+            return false;
+        }
+        is_settled(world)
+    };
+    until("the voters are seated", are_seated).await?;
+    let Some(leader) = world.leader() else {
+        return Ok(());
+    };
+    harm(world, leader.id, &voters);
+    let resumed = timeout(RESUME_MAX, write(world)).await;
+    world.end_trouble();
+    resumed.map_err(|_| broken("majority", "writes do not resume within 10 s".to_owned()))
+}
+
+fn harm(world: &World, id: NodeId, voters: &BTreeSet<NodeId>) {
+    for other in voters.iter().copied().filter(|it| *it != id) {
+        let (out, back) = ((id, other), (other, id));
+        let (kind, mut trouble) = (world.below(7), world.trouble());
+        match kind {
+            0 => trouble.cut.extend([out]),
+            1 => trouble.cut.extend([back]),
+            2 => trouble.cut.extend([out, back]),
+            3 => trouble.starved.extend([id]),
+            4 => trouble.narrow.extend([out]),
+            _ => trouble.narrow.extend([out, back]),
+        }
+    }
+    let trouble = format!("half-dead: {:?}", world.trouble());
+    world.tell(&trouble);
+}
+
+/// Returns when a large record is committed.
+async fn write(world: &World) {
+    loop {
+        let leaders = world.processes().into_iter().filter(|it| it.leads());
+        if let Some(leader) = leaders.max_by_key(|it| it.status().term)
+            && let Ok(Ok(_)) = timeout(TRY_MAX, leader.write(ballast(2_000))).await
+        {
+            return;
+        }
+        sleep(TRY_MAX / 8).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dui_raft::simulation::{CopyBug, spawn};
+
+    use super::*;
+    use crate::link_tests::{MS, with_leader};
+    use crate::trial::{Mistake, found, simulate};
+    use crate::world::{FOUNDERS, Trouble};
+
+    #[test]
+    fn writes_resume_beside_a_half_dead_leader_unless_it_is_stubborn() {
+        let play = |seed: u64, mistake| {
+            simulate(10 * seed, mistake, async |world| {
+                found(&world).await?;
+                happen(&world).await
+            })
+        };
+        (0..30).for_each(|seed| assert_eq!(play(seed, None), Ok(()), "{seed}"));
+        let stubborn = Some(Mistake::Copy("", CopyBug::StubbornLeader));
+        assert!((0..30).any(|seed| play(seed, stubborn).is_err_and(|it| it.rule == "majority")));
+    }
+
+    /// The elections within 45 s of a fault and a write of this size.
+    fn elections(bug: Option<CopyBug>, bytes: usize, fault: fn(&mut Trouble, NodeId)) -> u64 {
+        with_leader(2 * MS, bug, async |world, leader| {
+            let term = leader.status().term;
+            fault(&mut world.trouble(), leader.id);
+            spawn(async move { leader.write(ballast(bytes)).await.is_ok() });
+            sleep(45_000 * MS).await;
+            world.leader().expect("a leader").status().term - term
+        })
+    }
+
+    #[test]
+    fn a_starved_leader_hands_over_once() {
+        let count = |bug| elections(bug, 1, |it, leader| it.starved = [leader].into());
+        assert_eq!([None, Some(CopyBug::StubbornLeader)].map(count), [1, 0]);
+    }
+
+    #[test]
+    fn what_all_managers_suffer_causes_no_election() {
+        let check = |bytes, fault| {
+            assert_eq!(elections(None, bytes, fault), 0);
+            assert_ne!(elections(Some(CopyBug::NervousLeader), bytes, fault), 0);
+        };
+        check(1, |it, _| it.starved = FOUNDERS.into());
+        check(1_000_000, |it, _| {
+            it.thin = FOUNDERS.map(|id| (id, 2)).into()
+        });
+        assert_eq!(elections(None, 1, |it, _| it.sync = Some(2_800 * MS)), 0);
+    }
+}

@@ -1,0 +1,157 @@
+//! Giving way: a leader that is alive, but holds the group up, lets another manager lead.
+//!
+//! If its heartbeats arrive and its records do not, nobody calls an election. A handover cannot
+//! work either, because no follower has the last record. So the leader *falls silent* for the time
+//! of an election. If none succeeds, it goes on as before.
+//!
+//! Overload and thin links also hold commits up. But then the followers still confirm some bytes,
+//! or say that they wait for their disks.
+//!
+//! A leader on a starved host hands over in the usual way.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use dui_managers::status::RaftStatus;
+use futures_util::future::join_all;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::Group;
+use super::transfer::SYNCING_MAX;
+use crate::bugs::CopyBug;
+use crate::lock::lock;
+use crate::rpc::call::Question;
+
+/// Counting looks ignores the time in which this manager itself stalls.
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// For how long a host must be starved before it gives the lead away.
+const STARVED_MAX: Duration = Duration::from_secs(10);
+
+impl Group {
+    /// Tells the group whether this process often has to wait for its host.
+    #[doc(hidden)]
+    pub fn set_starved(&self, is_starved: bool) {
+        let since = &mut lock(&self.handicap).starved_since;
+        *since = is_starved.then(|| since.unwrap_or_else(Instant::now));
+    }
+
+    /// Whether this manager should become the leader only if no other one can.
+    #[doc(hidden)]
+    pub fn shuns_lead(&self) -> bool {
+        let it = *lock(&self.handicap);
+        !self.raft.is_leader() && (it.starved_since.is_some() || it.rests())
+    }
+
+    pub(super) async fn give_way(&self) {
+        let (mut stuck, mut committed, mut has_tried) = (Duration::ZERO, 0, false);
+        let mut was_alone = false;
+        loop {
+            self.until_leading(true).await;
+            sleep(LOOK_EVERY).await;
+            let status = self.watch_status().status();
+            let is_alone = self.network.peers.is_alone.load(Relaxed);
+            let waits = status.committed == committed && (is_alone || committed < status.last);
+            committed = status.committed;
+            if !status.leads || !waits || CopyBug::StubbornLeader.is_made() {
+                (stuck, has_tried, was_alone) = (Duration::ZERO, false, false);
+                self.leave_starved_host(&status).await;
+                continue;
+            }
+            // Followers that have just returned need time for their first record.
+            let have_returned = std::mem::replace(&mut was_alone, is_alone) && !is_alone;
+            stuck = if have_returned {
+                Duration::ZERO
+            } else {
+                stuck + LOOK_EVERY
+            };
+            // Followers that do not answer at all may only have stalled for a moment.
+            let halves = if is_alone || has_tried { 6 } else { 3 };
+            let mut patience = self.network.append_timeout() * halves / 2;
+            if self.reports().iter().any(|it| it.1.is_starved.is_none()) {
+                // An older manager does not say that it waits for its disk.
+                patience = patience.max(SYNCING_MAX);
+            }
+            if stuck >= patience && self.is_in_the_way(&status, patience) {
+                self.fall_silent(&status, !is_alone).await;
+                (stuck, has_tried) = (Duration::ZERO, true);
+            }
+        }
+    }
+
+    fn is_in_the_way(&self, status: &RaftStatus, patience: Duration) -> bool {
+        let (me, peers) = (self.me(), &self.network.peers);
+        let heard = peers.reports(patience);
+        let advances = |id| {
+            let has_all = status.matched.get(&id) >= Some(&status.last);
+            has_all && heard.iter().any(|it| it.0 == id)
+                || peers.advanced(id).is_some_and(|at| at.elapsed() < patience)
+        };
+        status.can_decide(|id| id != me)
+            && !status
+                .can_decide(|id| id == me || advances(id) && !CopyBug::NervousLeader.is_made())
+    }
+
+    async fn fall_silent(&self, status: &RaftStatus, is_heard: bool) {
+        if is_heard {
+            tracing::warn!(
+                target: "dui", event = "lead_resigned", term = status.term,
+                reason = "the voters answer heartbeats, but get no records",
+                remedy = "run \"dui doctor\" on this node",
+            );
+            lock(&self.handicap).gave_way = Some(Instant::now());
+        }
+        let set_silent = |is_silent| {
+            self.network.peers.is_silent.store(is_silent, Relaxed);
+            self.update_campaigning();
+        };
+        set_silent(true);
+        let mut watch = self.watch_status();
+        let succeeded = async {
+            while watch.status().leader.is_none_or(|id| id == self.me()) && watch.changed().await {}
+        };
+        tokio::select! {
+            biased;
+            // A follower waits for two election timeouts, and a vote may be split.
+            _ = timeout(self.network.append_timeout() * 5 / 2, succeeded) => {}
+            () = self.until_answered(status), if !is_heard => {}
+        }
+        set_silent(false);
+    }
+
+    /// Waits until a majority answers a question that is no heartbeat. Voters that return may lack
+    /// records, and then only this manager can lead them.
+    async fn until_answered(&self, status: &RaftStatus) {
+        loop {
+            let others = status.voters.iter().filter(|id| **id != self.me());
+            let asking = Vec::from_iter(others.map(|id| async move {
+                let answer = timeout(LOOK_EVERY, self.ask(*id, Question::Digest)).await;
+                answer.ok()??.digest.map(|_| *id)
+            }));
+            let answered = join_all(asking).await;
+            if status.can_decide(|id| id == self.me() || answered.contains(&Some(id))) {
+                return;
+            }
+            sleep(LOOK_EVERY).await;
+        }
+    }
+
+    async fn leave_starved_host(&self, status: &RaftStatus) {
+        let it = *lock(&self.handicap);
+        if it.starved_since.is_none_or(|at| at.elapsed() < STARVED_MAX)
+            || it.rests()
+            || CopyBug::StubbornLeader.is_made()
+        {
+            return;
+        }
+        let reports = self.reports();
+        let is_well = |id| {
+            reports
+                .iter()
+                .any(|(of, it)| *of == id && it.is_fit && !it.is_starved())
+        };
+        if status.can_decide(is_well) || CopyBug::NervousLeader.is_made() {
+            lock(&self.handicap).gave_way = Some(Instant::now());
+            self.step_aside("the host of this manager is starved").await;
+        }
+    }
+}

@@ -1,0 +1,20 @@
+//! Handicap: why this manager would be a poor leader. See `giving_way`.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// For so long, a manager that has given way neither asks for the lead nor hands it over again.
+const REST: Duration = Duration::from_secs(600);
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Handicap {
+    pub(super) starved_since: Option<Instant>,
+    pub(super) gave_way: Option<Instant>,
+}
+
+impl Handicap {
+    pub(super) fn rests(&self) -> bool {
+        self.gave_way.is_some_and(|at| at.elapsed() < REST)
+    }
+}
