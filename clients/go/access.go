@@ -116,7 +116,7 @@ type Rollout struct {
 	StepsLeft uint64 `json:"steps_left"`
 	// The names of the live members that have not confirmed the change yet.
 	Waiting []string `json:"waiting"`
-	// The same for members that have failed. They get it when they return.
+	// The same for members that have failed or left. They get it when they return.
 	Absent []string `json:"absent"`
 }
 

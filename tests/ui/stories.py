@@ -558,7 +558,7 @@ class Access(Story):
         worker.process.kill()
         press(page, "Revoke ci")
         press(page, "Revoke")
-        shows(page, "away (failed)", ".lagging")
+        shows(page, "away (down)", ".lagging")
         scene.start("away", 101, "run")
         expect(page.locator(".lagging")).to_have_count(0)
         press(page, "Revoke me")

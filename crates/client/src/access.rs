@@ -167,7 +167,7 @@ pub struct Rollout {
     pub steps_left: u64,
     /// The names of the live members that have not confirmed the change yet.
     pub waiting: Vec<String>,
-    /// The same for members that have failed. They get it when they return.
+    /// The same for members that have failed or left. They get it when they return.
     pub absent: Vec<String>,
 }
 

@@ -154,7 +154,7 @@ class Rollout:
     waiting: list[str]
     """The names of the live members that have not confirmed the change yet."""
     absent: list[str]
-    """The same for members that have failed. They get it when they return."""
+    """The same for members that have failed or left. They get it when they return."""
 
 
 class Access(Asking):

@@ -140,7 +140,7 @@ async function revoke({noun, path}, name, effect) {
  */
 function lagging(revoked) {
   /** @param {Rollout} it */
-  const names = it => [...it.waiting, ...it.absent.map(name => `${name} (failed)`)];
+  const names = it => [...it.waiting, ...it.absent.map(name => `${name} (down)`)];
   if (!revoked.rollout || !names(revoked.rollout).length) return null;
   const late = names(revoked.rollout = poll("/v1/rollout").value || revoked.rollout);
   return late.length > 0 && notice("warn", h("div.tools.lagging", {},

@@ -94,7 +94,16 @@ impl Rollout {
         let gone = members.extract_if(.., is_expelled);
         self.outputs.extend(gone.map(|it| Output::Forget(it.id)));
 
-        let report = known.spread.look(now, &members);
+        let mut report = known.spread.look(now, &members);
+        // A host that was stopped long ago is no member any more, but can start with its old list.
+        let names = BTreeSet::from_iter(members.iter().map(|it| it.name.as_str()));
+        let unlisted = roster
+            .hosts()
+            .filter(|it| !names.contains(it.name.as_str()));
+        report
+            .progress
+            .absent
+            .extend(unlisted.map(|it| it.name.clone()));
         let (rotation, began) = known.step;
         if rotation.steps_left() > 0 && rotation.is_due(now - began, known.hosts_behind()) {
             self.outputs

@@ -34,7 +34,7 @@ pub struct Progress {
     /// Those that are alive.
     #[prost(string, repeated, tag = "1")]
     pub waiting: Vec<String>,
-    /// Those that have failed. They may be cut off, and still serve clients.
+    /// Those that have failed or left. They may be cut off, or start again with the old list.
     #[prost(string, repeated, tag = "2")]
     pub absent: Vec<String>,
 }
@@ -87,8 +87,7 @@ impl Spread {
             let (process, name) = ((member.id, member.run), || member.name.to_string());
             match member.state {
                 _ if confirmed.contains(&process) => _ = self.confirmed.insert(process),
-                MemberState::Left => {}
-                MemberState::Failed => report.progress.absent.push(name()),
+                MemberState::Failed | MemberState::Left => report.progress.absent.push(name()),
                 MemberState::Alive | MemberState::Suspect => {
                     let since = waiting.get(&process).copied().unwrap_or(now);
                     self.waiting.insert(process, since);
