@@ -144,7 +144,7 @@ def come_back(show, cluster, cut, stopped, text, key):
 
     def remedy(node):
         return next((line for line in node.events("refused") if line["at"] >= began
-                     and f"key {key}" in line["reason"] and "--key-file" in line["reason"]), None)
+                     and f"key {key}" in line["reason"] and "dui doctor" in line["reason"]), None)
 
     cluster.wait("both name the key that they lack", lambda: all(map(remedy, both)), REMEDY_S_MAX + 10)
     for node in both:

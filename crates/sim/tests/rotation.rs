@@ -97,7 +97,7 @@ fn a_node_that_was_cut_off_meanwhile_is_told_the_remedy_and_comes_back_with_it()
     let new = key(2).fingerprint();
     let told = town.events("eve").iter().any(|(_, event)| match event {
         Event::Refused(refusal @ Refusal::OtherKey { theirs, .. }) => {
-            *theirs == new && refusal.to_string().contains("--key-file")
+            *theirs == new && refusal.to_string().contains("dui doctor")
         }
         _ => false,
     });

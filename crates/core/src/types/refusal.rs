@@ -36,7 +36,7 @@ pub enum Refusal {
     },
     /// The packet was not encrypted, but this node has a cluster key and requires encryption.
     #[error(
-        "packet from {from} is not sealed, this node has key {ours}: start that one with the same --key-file, or remove it"
+        "packet from {from} is not sealed, this node has key {ours}: give that one the cluster key, or remove it; \"dui doctor\" says how"
     )]
     NotSealed {
         /// The fingerprints of this node's keys, with commas between them.
@@ -167,7 +167,7 @@ impl Refusal {
 /// Builds the error message for a key mismatch: one node lacks the key of the other node. Either
 /// the peer belongs to another cluster, or one of the nodes has missed a step of a key rotation.
 fn other_key(theirs: &KeyFingerprint, ours: &str, from: &SocketAddr) -> String {
-    let remedy = "give both the same --key-file, which a running node reads again when it changes, or remove the peer";
+    let remedy = "give both the same cluster key, or remove the peer; \"dui doctor\" says how";
     let theirs = theirs.to_string();
     let mut keys = ours.split(", ");
     let first = keys.next().unwrap_or_default();
@@ -297,7 +297,7 @@ mod tests {
         let text = format!("{from} does not have key {old}, ");
         assert!(missed_the_swap.starts_with(&text), "{missed_the_swap}");
         for text in [missed_the_new_key, missed_the_swap] {
-            assert!(text.contains("--key-file"), "{text}");
+            assert!(text.contains("dui doctor"), "{text}");
         }
     }
 }
