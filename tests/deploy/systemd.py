@@ -445,6 +445,14 @@ class Joining(Packaged):
         bo.sh("dpkg", "--purge", "dui")
         self.assertEqual(bo.sh("find", "/etc", "/var/lib", "-name", "dui*"), "")
 
+    def test_the_service_may_do_what_its_flags_need(self):
+        ann = Host(self, "ann")
+        for place in "/srv/my 100% backups", "/home/backups":
+            ann.init("--backup-dir", place, "--dns-port", "53")
+            net.wait_for("a backup is saved", lambda at=place: ann.sh("find", at, "-name", "*.backup"), 60)
+            self.assertIn("0100007F:0035", ann.sh("cat", "/proc/net/udp"))
+            ann.sh("dui", "status", "--check")
+
     def test_a_backup_becomes_a_service_again_after_a_purge(self):
         ann = Host(self, "ann")
         ann.init()

@@ -1,5 +1,6 @@
 //! Enrol: `dui init` and `dui join`. Both are `dui run` with one more setting.
 
+mod sandbox;
 mod systemd;
 
 use std::env;

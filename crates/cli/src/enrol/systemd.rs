@@ -17,6 +17,7 @@ use dui::host::home::Home;
 use dui::{Error, Server};
 use nix::unistd::geteuid;
 
+use super::sandbox::{self, DATA};
 use crate::args::Cli;
 use crate::failure::Failure;
 use crate::log::Log;
@@ -26,7 +27,6 @@ use crate::settings::{Flags, Loaded, Way, load_for};
 use crate::text::Text;
 
 const UNIT: &str = "dui.service";
-const DATA: &str = "/var/lib/dui";
 const SETTINGS: &str = "/etc/dui/dui.toml";
 const DROP_INS: &str = "/etc/systemd/system/dui.service.d";
 
@@ -83,12 +83,31 @@ async fn set_up(loaded: &Loaded) -> Result<(), Error> {
         }
         _ => Server::set_up(loaded.config.clone().waiting(tell_awaited)).await?,
     }
+    for dir in loaded
+        .texts()
+        .filter_map(|(name, _, text)| sandbox::written(name, text))
+    {
+        provide(&dir)
+            .map_err(|why| Error::Config(format!("cannot create {}: {why}", dir.display())))?;
+    }
+    let text = drop_in(loaded.variables()) + &sandbox::openings(loaded.texts());
     let file = Path::new(DROP_INS).join("host.conf");
-    let written = fs::create_dir_all(DROP_INS)
-        .and_then(|()| save(&file, drop_in(loaded.variables()).as_bytes()));
+    let written = fs::create_dir_all(DROP_INS).and_then(|()| save(&file, text.as_bytes()));
     written
         .and_then(|()| fs::set_permissions(&file, Permissions::from_mode(0o644)))
         .map_err(|why| Error::Config(format!("cannot write {}: {why}", file.display())))
+}
+
+/// Gives a directory for backups to the service's user. One with other files keeps its owner.
+fn provide(dir: &Path) -> io::Result<()> {
+    fs::create_dir_all(dir)?;
+    let is_ours = |it: &str| it == "lost+found" || it.starts_with("dui-");
+    let mut names = fs::read_dir(dir)?.flatten().map(|it| it.file_name());
+    if names.all(|it| is_ours(&it.to_string_lossy())) {
+        // A static binary cannot look users up. If this fails, the condition `backup_failing` tells.
+        Command::new("chown").arg("dui:").arg(dir).status()?;
+    }
+    Ok(())
 }
 
 fn drop_in(variables: impl Iterator<Item = (String, String)>) -> String {

@@ -178,6 +178,14 @@ impl Loaded {
                 .then(|| (setting.variable(), text))
         })
     }
+
+    /// The name, the placeholder and the text of each setting that has a value, from any source.
+    pub(crate) fn texts(&self) -> impl Iterator<Item = (&str, &str, &str)> {
+        let all = TABLE
+            .iter()
+            .map(|it| (it.name, it.placeholder, self.raw.text(it.name).0));
+        all.filter(|it| !it.2.is_empty())
+    }
 }
 
 /// Reads all settings from the flags, the environment of this process, and a file.
