@@ -1,6 +1,7 @@
 //! Service: `dui service` changes the instances of one node, and `dui services` lists all.
 
 mod check;
+mod crash;
 mod list;
 mod run;
 

@@ -17,6 +17,7 @@ use tokio::net::TcpStream;
 use tokio::process::Child;
 use tokio::time::{sleep, timeout};
 
+use super::crash;
 use super::list::place;
 use crate::args::{Ask, ServiceRunArgs};
 use crate::ask::client_of_owner;
@@ -80,8 +81,19 @@ async fn serve(
     let was_listed = Cell::new(false);
     // Each branch drops the others, and with them the instance.
     let refusal = tokio::select! {
-        ended = child.wait() => return Ok(End::from(ended.map_err(failed)?).code()),
-        Err(refusal) = keep_listed(client.clone(), &args.instance.ask, registration, &was_listed) => Some(refusal),
+        ended = child.wait() => {
+            let end = End::from(ended.map_err(failed)?);
+            if crash::is_crash(end) {
+                tokio::select! {
+                    // A supervisor can send its signal to both processes.
+                    biased;
+                    () = signals.leave() => {}
+                    () = leave_down(&args.instance.ask, (registration, id), end, was_listed.get()) => {}
+                }
+            }
+            return Ok(end.code());
+        }
+        Err(refusal) = keep_listed(client.clone(), &args.instance.ask, (registration, id), &was_listed) => Some(refusal),
         () = signals.leave() => None,
     };
     if was_listed.get() {
@@ -95,17 +107,39 @@ async fn serve(
     refusal.map_or(Ok(code), |refusal| Err(refusal.into()))
 }
 
+async fn leave_down(
+    ask: &Ask,
+    (registration, id): (&Registration, &str),
+    end: End,
+    was_listed: bool,
+) {
+    // The token may have changed since the start.
+    let recording = async {
+        let client = client_of_owner(ask).ok()?;
+        if !was_listed && let Some(id) = crash::predecessor(&client, &registration.name, id).await {
+            _ = client.deregister(&id).await;
+        }
+        crash::record(&client, registration, id, end).await.ok()
+    };
+    say(&match timeout(TAKEN_MAX, recording).await {
+        Ok(Some(())) => format!(
+            "{id} has ended with {end}, and is down until it returns: \"dui service deregister\" dismisses it"
+        ),
+        _ => format!("{id} has ended with {end}, and the node has not recorded that"),
+    });
+}
+
 /// Ends only if the node refuses the first registration. Once the command has served, nothing that
 /// happens to the node stops it.
 async fn keep_listed(
     mut client: Client,
     ask: &Ask,
-    registration: &Registration,
+    (registration, id): (&Registration, &str),
     was_listed: &Cell<bool>,
 ) -> Result<Infallible, Error> {
     let (mut told, mut first_refusal) = (String::new(), None);
     loop {
-        let error = match hold(&client, registration, was_listed).await {
+        let error = match hold(&client, (registration, id), was_listed).await {
             Ok(()) => {
                 told.clear();
                 None
@@ -142,7 +176,7 @@ async fn keep_listed(
 /// Holds the instance until the node ends that.
 async fn hold(
     client: &Client,
-    registration: &Registration,
+    (registration, id): (&Registration, &str),
     was_listed: &Cell<bool>,
 ) -> Result<(), Error> {
     // Later, the port is not tried again: a busy process must not lose its place.
@@ -169,6 +203,10 @@ async fn hold(
     }
     // Other nodes can list the instance before the answer is here, so a signal meanwhile drains too.
     let before = was_listed.replace(true);
+    let predecessor = match before {
+        true => None,
+        false => crash::predecessor(client, &registration.name, id).await,
+    };
     let held = client.hold(registration).await;
     let mut held = held.inspect_err(|_| was_listed.set(before))?;
     let it = held.instance();
@@ -178,6 +216,9 @@ async fn hold(
         it.node,
         place(&it.address, it.port)
     ));
+    if let Some(id) = predecessor {
+        _ = client.deregister(&id).await;
+    }
     held.ended().await;
     Ok(())
 }
