@@ -103,7 +103,7 @@ func (h *HeldInstance) readInstance(response *http.Response, address string, tim
 func drain(response *http.Response, abort context.CancelFunc, address string) error {
 	defer response.Body.Close()
 	silence := time.AfterFunc(silenceMax, abort)
-	_, err := io.Copy(io.Discard, restarts{response.Body, silence})
+	_, err := io.Copy(io.Discard, restarts{response.Body, silence, silenceMax})
 	silence.Stop()
 	switch {
 	case err == nil:

@@ -100,9 +100,15 @@ type Endpoint struct {
 	URL string `json:"url"`
 }
 
-// HealthReport returns what is wrong with the node, and with the voters of its cluster.
+// HealthReport returns what is wrong with the cluster.
 func (c *Client) HealthReport(ctx context.Context) (HealthReport, error) {
 	return get[HealthReport](ctx, c, "/v1/health")
+}
+
+// Verdict returns healthy, warning or critical. It is empty if the node is of an earlier release.
+func (c *Client) Verdict(ctx context.Context) (string, error) {
+	report, err := get[struct{ Verdict string }](ctx, c, "/v1/health")
+	return report.Verdict, err
 }
 
 // Timeline returns the latest changes of members, leaders and instances that the node has

@@ -3,11 +3,13 @@
 package dui
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -149,6 +151,20 @@ func TestFollowersGoOnAtAnotherNodeAndAKeptInstanceReturnsWithItsOwn(t *testing.
 	must(atBo.EndMaintenance(ctx, "db-81"))
 }
 
+func TestAFollowerLeavesASilentNode(t *testing.T) {
+	ctx, cluster := soon(t), newCluster()
+	ann, bo := start(t, cluster, "ann"), start(t, cluster, "bo", "--role", "worker")
+	atBo := clientAt(t, bo.client)
+	eventually(t, "a leader", func() bool { _, err := atBo.Leases(ctx); return err == nil })
+	ctx, cancel := context.WithTimeout(ctx, silenceMax-time.Second)
+	defer cancel()
+	keys := must(fromEnv(t, "DUI_ADDR="+bo.client+","+ann.client)).FollowConsistent(ctx, "", mayPass)
+	expect(t, keys, "complete")
+	must(0, bo.command.Process.Signal(syscall.SIGSTOP))
+	write(t, clientAt(t, ann.client), "+a")
+	expect(t, keys, "+a")
+}
+
 func TestAKeptLeaseOutlivesAPlainOneAndNoticesItsEnd(t *testing.T) {
 	_, client := startLed(t, "ann")
 	ctx, ttl := soon(t), 3*time.Second
@@ -236,6 +252,7 @@ func TestKeysAreBrowsedAndTheClusterIsMonitored(t *testing.T) {
 	prints(t, "true 1 <nil>", newest.More, older.Versions[0].Version, must(client.Versions(ctx, "none", 0, 0)))
 	prints(t, "[a/b/c a/d e]", must(client.Lease(ctx, lease.ID)).Keys)
 	eventually(t, "the size is known", func() bool { return must(client.HealthReport(ctx)).Store != nil })
+	eventually(t, "it is healthy", func() bool { return must(client.Verdict(ctx)) == "healthy" })
 	eventually(t, "the leader is noted", func() bool { return len(must(client.Timeline(ctx)).Events) > 0 })
 	prints(t, "ann", must(client.Lag(ctx)).Managers[0].Name)
 	prints(t, "a/", must(client.Top(ctx)).Prefixes[0].Prefix)

@@ -15,6 +15,9 @@ import (
 // this time.
 const followWait = 15 * time.Second
 
+// The same for a client that has other nodes to turn to.
+const shortFollowWait = 3 * time.Second
+
 // Update is what FollowConsistent and FollowServices report. A map to which you apply each
 // update stays equal to the cluster's state, and never has to be cleared.
 type Update[T any] struct {
@@ -168,6 +171,9 @@ func (k knownEntries) tell(f *follower[ConsistentEntry], change ChangeKind, entr
 // and Wait are ignored. For failed and the end of the channel, see Follow.
 func (c *Client) FollowServices(ctx context.Context, selected ServiceQuery, failed func(error) bool) <-chan Update[Instance] {
 	selected.After, selected.Wait = 0, followWait
+	if len(c.nodes.bases) > 1 {
+		selected.Wait = shortFollowWait
+	}
 	var known []Instance
 	return follow(ctx, failed, func(f *follower[Instance]) {
 		list, err := c.Services(f.ctx, selected)

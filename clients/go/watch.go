@@ -16,6 +16,13 @@ import (
 // is gone.
 const silenceMax = 50 * time.Second
 
+// A client that has other nodes asks for a comment every 2 s. A node that agrees sends the
+// header back.
+const (
+	pulse           = "Dui-Pulse"
+	pulseSilenceMax = 6 * time.Second
+)
+
 // WatchFilter selects the events to watch. The zero value selects members, the leader
 // and all user events, as the API does.
 type WatchFilter struct {
@@ -165,9 +172,12 @@ func (w *Watch) Err() error {
 // kind are skipped. The watch ends with the context. If you stop reading before, cancel
 // the context.
 func (c *Client) Watch(ctx context.Context, filter WatchFilter, lastEventID string) (*Watch, error) {
-	request := call{method: http.MethodGet, path: filter.path()}
+	request := call{method: http.MethodGet, path: filter.path(), headers: map[string]string{}}
 	if lastEventID != "" {
-		request.headers = map[string]string{"Last-Event-ID": lastEventID}
+		request.headers["Last-Event-ID"] = lastEventID
+	}
+	if len(c.nodes.bases) > 1 {
+		request.headers[pulse] = "true"
 	}
 	tries := tries{nodes: c.nodes}
 	for {
@@ -216,9 +226,13 @@ func (w *Watch) read(ctx context.Context, cancel context.CancelFunc, response *h
 }
 
 func (w *Watch) readAll(ctx context.Context, cancel context.CancelFunc, response *http.Response, events chan<- Watched) error {
-	silence := time.AfterFunc(silenceMax, cancel)
+	limit := silenceMax
+	if response.Header.Get(pulse) != "" {
+		limit = pulseSilenceMax
+	}
+	silence := time.AfterFunc(limit, cancel)
 	defer silence.Stop()
-	parser := newParser(restarts{response.Body, silence})
+	parser := newParser(restarts{response.Body, silence, limit})
 	for {
 		message, err := parser.next()
 		if err != nil {
@@ -239,7 +253,7 @@ func (w *Watch) readAll(ctx context.Context, cancel context.CancelFunc, response
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		silence.Reset(silenceMax)
+		silence.Reset(limit)
 		if watched.Kind == Leaving {
 			return nil
 		}
@@ -250,11 +264,12 @@ func (w *Watch) readAll(ctx context.Context, cancel context.CancelFunc, response
 type restarts struct {
 	body  interface{ Read([]byte) (int, error) }
 	timer *time.Timer
+	limit time.Duration
 }
 
 func (r restarts) Read(buffer []byte) (int, error) {
 	n, err := r.body.Read(buffer)
-	r.timer.Reset(silenceMax)
+	r.timer.Reset(r.limit)
 	return n, err
 }
 

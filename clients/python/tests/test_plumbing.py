@@ -106,6 +106,14 @@ def test_a_change_that_the_listing_has_is_not_told_again(connect: Any) -> None:
         follow.close()
 
 
+def test_a_client_with_other_nodes_soon_gives_up_a_silent_one(start: Any, connect: Any) -> None:
+    ann = start(new_cluster(), "ann")
+    watch = connect(ann.client, ann.client).watch()
+    ann.pause()
+    with pytest.raises(dui.Timeout, match=" 6 s"):
+        list(watch)
+
+
 def test_followers_go_on_at_another_node_and_a_kept_instance_returns_with_its_own(start: Any, connect: Any) -> None:
     cluster = new_cluster()
     ann, bo = start(cluster, "ann"), start(cluster, "bo", "--role", "worker")

@@ -30,8 +30,8 @@ use crate::request_id::RequestIds;
 use crate::retry::Nodes;
 use crate::watch::{Watch, WatchFilter};
 use crate::{
-    Diagnosis, Discovery, EventList, KeyList, Leader, LeaveOutcome, Manager, ManagerList, Member,
-    MemberList, MemberState, Problem, SelfInfo, UserEvent, ViewList, Why,
+    Discovery, EventList, KeyList, Leader, LeaveOutcome, Manager, ManagerList, Member, MemberList,
+    MemberState, Problem, SelfInfo, UserEvent, ViewList, Why,
 };
 
 /// Default time to wait for an answer.
@@ -40,10 +40,6 @@ pub const TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout for a leave request. The node itself limits the duration of a leave with
 /// its options `--drain` and `--leave-timeout`.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(120);
-
-/// The timeout for a diagnostic run (`doctor`). A run takes three seconds. It takes
-/// longer if the node also has to resolve names or examine other clusters.
-const DOCTOR_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The timeout for a request that the leader executes. The node has its own, shorter timeout for
 /// such a request. So the node responds before the client gives up.
@@ -247,16 +243,6 @@ impl Client {
         self.get("/v1/keys").await
     }
 
-    /// Finds out why nodes do not find each other. The node examines the peers that
-    /// it knows, and the addresses in `join` (`HOST[:PORT]`). This takes some
-    /// seconds.
-    pub async fn doctor(&self, join: &[String]) -> Result<Diagnosis, Error> {
-        let join = (!join.is_empty()).then(|| join.join(","));
-        let path = query("/v1/doctor", &[("join", join.as_deref())]);
-        self.json(Call::new(Method::POST, path), DOCTOR_TIMEOUT)
-            .await
-    }
-
     /// The leader, as the node knows it.
     pub async fn leader(&self) -> Result<Leader, Error> {
         self.get("/v1/leader").await
@@ -325,8 +311,11 @@ impl Client {
         if let Some(id) = last_event_id {
             call = call.with(LAST_EVENT_ID, id);
         }
+        if self.nodes.count() > 1 {
+            call = call.with(crate::watch::PULSE, "true");
+        }
         let (response, address) = self.answer(&call, self.timeout).await?;
-        Ok(Watch::new(response.into_body(), address))
+        Ok(Watch::new(response, address))
     }
 
     /// Makes the node leave its cluster. Waits up to two minutes until the node has left. The

@@ -1,6 +1,38 @@
 //! Doctor: the results of the network diagnostics (`dui doctor`), as JSON.
 
+use std::time::Duration;
+
+use hyper::Method;
 use serde::{Deserialize, Serialize};
+
+use crate::client::{Call, Client};
+use crate::error::Error;
+use crate::path::query;
+
+/// The timeout for a diagnostic run (`doctor`). A run takes three seconds. It takes
+/// longer if the node also has to resolve names or examine other clusters.
+const DOCTOR_TIMEOUT: Duration = Duration::from_secs(60);
+
+impl Client {
+    /// Finds out why nodes do not find each other. The node examines the peers that
+    /// it knows, and the addresses in `join` (`HOST[:PORT]`). This takes some
+    /// seconds.
+    pub async fn doctor(&self, join: &[String]) -> Result<Diagnosis, Error> {
+        let join = (!join.is_empty()).then(|| join.join(","));
+        let path = query("/v1/doctor", &[("join", join.as_deref())]);
+        self.json(Call::new(Method::POST, path), DOCTOR_TIMEOUT)
+            .await
+    }
+
+    /// The same as JSON, with the `files` of `dui doctor --report`.
+    #[doc(hidden)]
+    pub async fn doctor_with_files(&self, join: &[String]) -> Result<serde_json::Value, Error> {
+        let join = (!join.is_empty()).then(|| join.join(","));
+        let path = query("/v1/doctor?report=true", &[("join", join.as_deref())]);
+        self.json(Call::new(Method::POST, path), DOCTOR_TIMEOUT)
+            .await
+    }
+}
 
 /// The results of the network diagnostics (`dui doctor`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -32,7 +32,7 @@ pub struct Follow {
 
 enum State {
     Connecting(Connecting),
-    Watching(Watch),
+    Watching(Box<Watch>),
 }
 
 impl std::fmt::Debug for Follow {
@@ -90,7 +90,7 @@ impl Follow {
             match &mut self.state {
                 State::Connecting(connecting) => {
                     match std::task::ready!(connecting.as_mut().poll(cx)) {
-                        Ok(watch) => self.state = State::Watching(watch),
+                        Ok(watch) => self.state = State::Watching(watch.into()),
                         Err(error) => {
                             self.reconnect();
                             return Poll::Ready(Err(error));

@@ -12,7 +12,7 @@ pub struct Health {
     pub status: String,
 }
 
-/// What is wrong with a node, and with the voters of its cluster.
+/// What is wrong with a cluster, as one node finds it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[non_exhaustive]
@@ -25,6 +25,26 @@ pub struct HealthReport {
     pub store: Option<StoreUse>,
     /// The cluster version. `null`: no voter has reported it.
     pub cluster_version: Option<u32>,
+    /// `healthy`, `warning` or `critical`: the highest severity among the conditions. A node of an
+    /// earlier release leaves it out.
+    #[serde(default)]
+    #[cfg_attr(feature = "openapi", schema(example = "healthy"))]
+    pub verdict: Option<String>,
+    /// The age of the newest scheduled backup of this node and the voters, in ms. `null`: they have none.
+    #[serde(default)]
+    pub backup_age_ms: Option<u64>,
+}
+
+impl HealthReport {
+    /// The verdict that follows from the conditions.
+    #[doc(hidden)]
+    pub fn judged(&self) -> &'static str {
+        let has = |severity: &&str| self.conditions.iter().any(|it| it.severity == *severity);
+        ["critical", "warning"]
+            .into_iter()
+            .find(has)
+            .unwrap_or("healthy")
+    }
 }
 
 /// One thing that is wrong.

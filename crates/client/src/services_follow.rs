@@ -15,6 +15,8 @@ use crate::update::Update;
 
 /// The wait of one request. A node whose host has vanished is noticed after this time.
 const WAIT: Duration = Duration::from_secs(15);
+/// The same for a client that has other nodes to turn to.
+const SHORT_WAIT: Duration = Duration::from_secs(3);
 
 /// See [`Client::follow_services`]. To stop following, drop it.
 #[derive(Debug)]
@@ -60,7 +62,12 @@ impl ServicesFollow {
             let list = self.client.services(&self.wanted).await;
             let list = list.inspect_err(|_| self.backoff.fail())?;
             self.backoff = Backoff::default();
-            let is_first = self.wanted.after.replace((list.index, WAIT)).is_none();
+            let wait = if self.client.nodes.count() > 1 {
+                SHORT_WAIT
+            } else {
+                WAIT
+            };
+            let is_first = self.wanted.after.replace((list.index, wait)).is_none();
             self.compare(list.instances);
             if is_first || !self.ready.is_empty() {
                 self.ready.push_back(Update::Complete);

@@ -8,7 +8,9 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_core::Stream;
+use hyper::Response;
 use hyper::body::{Body, Incoming};
+use hyper::header::HeaderName;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, Sleep};
 
@@ -18,6 +20,9 @@ use crate::sse::{Message, Parser};
 use crate::watch_event::WatchEvent;
 
 const SILENCE_MAX: Duration = Duration::from_secs(50);
+/// A client that has other nodes asks for a keep-alive every 2 s. A node that agrees sends it back.
+pub(crate) const PULSE: HeaderName = HeaderName::from_static("dui-pulse");
+const PULSE_SILENCE_MAX: Duration = Duration::from_secs(6);
 
 /// The events to watch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -118,15 +123,21 @@ pub struct Watch {
     body: Option<Incoming>,
     parser: Parser,
     silence: Pin<Box<Sleep>>,
+    silence_max: Duration,
     address: String,
 }
 
 impl Watch {
-    pub(crate) fn new(body: Incoming, address: String) -> Self {
+    pub(crate) fn new(response: Response<Incoming>, address: String) -> Self {
+        let silence_max = match response.headers().contains_key(PULSE) {
+            true => PULSE_SILENCE_MAX,
+            false => SILENCE_MAX,
+        };
         Self {
-            body: Some(body),
+            body: Some(response.into_body()),
             parser: Parser::default(),
-            silence: Box::pin(tokio::time::sleep(SILENCE_MAX)),
+            silence: Box::pin(tokio::time::sleep(silence_max)),
+            silence_max,
             address,
         }
     }
@@ -185,11 +196,13 @@ impl Stream for Watch {
             };
             let Poll::Ready(frame) = Pin::new(body).poll_frame(cx) else {
                 std::task::ready!(this.silence.as_mut().poll(cx));
-                let after = SILENCE_MAX;
+                let after = this.silence_max;
                 let error = this.over(|address| Error::Timeout { address, after });
                 return Poll::Ready(Some(Err(error)));
             };
-            this.silence.as_mut().reset(Instant::now() + SILENCE_MAX);
+            this.silence
+                .as_mut()
+                .reset(Instant::now() + this.silence_max);
             let broken = match frame {
                 None => Some("the stream ended without a goodbye".to_owned()),
                 Some(Err(why)) => Some(why.to_string()),

@@ -107,6 +107,7 @@ class Body:
 
     def __init__(self, http: Http, response: httpx.Response, address: str, limits: dict[str, float], until: float):
         self.address = address
+        self.headers = response.headers
         self._http = http
         self._response = response
         self._chunks = http.chunks(response)

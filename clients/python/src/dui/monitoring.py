@@ -31,7 +31,7 @@ __all__ = [
 
 @dataclass(frozen=True)
 class HealthReport:
-    """What is wrong with a node, and with the voters of its cluster."""
+    """What is wrong with a cluster, as one node finds it."""
 
     ready: bool
     """Whether this node is ready, as in `/readyz`."""
@@ -41,6 +41,10 @@ class HealthReport:
     """The size of the consistent entries. None: no voter has reported it."""
     cluster_version: Optional[int]
     """The cluster version. None: no voter has reported it."""
+    verdict: Optional[str] = None
+    """`healthy`, `warning` or `critical`. None: the node is of an earlier release."""
+    backup_age_ms: Optional[int] = None
+    """The age of the newest scheduled backup. None: the node and the voters have none."""
 
 
 @dataclass(frozen=True)

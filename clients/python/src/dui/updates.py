@@ -25,6 +25,8 @@ __all__ = ["ConsistentEntries", "ConsistentFollow", "Deleted", "Put", "ServicesF
 T = TypeVar("T")
 # The wait of one request for instances. A node whose host has vanished is noticed after this time.
 WAIT_S = 15.0
+# The same for a client that has other nodes to turn to.
+SHORT_WAIT_S = 3.0
 
 
 @dataclass(frozen=True)
@@ -170,8 +172,9 @@ class ServicesFollow(Follower[Instance]):
         self._known: dict[tuple[str, str, str], Instance] = {}
 
     async def _step(self) -> None:
+        wait = SHORT_WAIT_S if self._api._exchange.nodes.count > 1 else WAIT_S
         try:
-            answer = await self._api._services(*self._wanted, self._index, WAIT_S)
+            answer = await self._api._services(*self._wanted, self._index, wait)
         except Error:
             self._back_off()
             raise

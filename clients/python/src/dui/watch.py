@@ -27,6 +27,9 @@ __all__ = [
 ]  # fmt: skip
 
 SILENCE_S_MAX = 50.0
+# A client that has other nodes asks for a comment every 2 s. A node that agrees sends the header back.
+PULSE = "dui-pulse"
+PULSE_SILENCE_S_MAX = 6.0
 
 
 @dataclass(frozen=True)
@@ -173,7 +176,7 @@ class Watch(Stream[Watched]):
         self._parser = Parser()
         self._ready: deque[Watched] = deque()
         self._over = False
-        body.wait_for_each(SILENCE_S_MAX)
+        body.wait_for_each(PULSE_SILENCE_S_MAX if PULSE in body.headers else SILENCE_S_MAX)
 
     async def _next(self) -> Watched:
         try:
@@ -221,6 +224,8 @@ async def watch(exchange: Exchange, call: Call, last_event_id: Optional[str]) ->
     """
     if last_event_id is not None:
         call = replace(call, headers={"last-event-id": last_event_id})
+    if exchange.nodes.count > 1:
+        call = replace(call, headers={**call.headers, PULSE: "true"})
 
     async def begun(body: Body) -> Watch:
         return Watch(body)

@@ -24,12 +24,13 @@ use std::time::Duration;
 use axum::Extension;
 use axum::extract::State;
 use axum::http::HeaderMap;
+use axum::response::IntoResponse;
 use axum::response::sse::{Event as Message, KeepAlive, Sse};
 use dui_client::{ChangeKind, Code, Forgotten, Problem, SharedChange};
 use dui_kv::{KeySet, Keys, Level};
 use dui_node::core::{Entry, Event, Member, RunId};
 use dui_node::{Account, Consumer, EventStream, Full, NodeEvent, Sequenced, Tags};
-use futures_util::{Stream, StreamExt, stream};
+use futures_util::{StreamExt, stream};
 use serde::{Deserialize, Serialize};
 use utoipa::IntoParams;
 
@@ -55,6 +56,9 @@ use present::Present;
 /// This traffic lets both sides detect a broken connection, and stops proxies from closing the
 /// connection as idle.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
+/// With this header, a client asks for a shorter time, so that it can soon leave a silent node.
+const PULSE: &str = "dui-pulse";
+const PULSE_EVERY: Duration = Duration::from_secs(2);
 
 /// A stream that begins after this sequence number begins with a `reset`.
 const NEVER_KEPT: u64 = u64::MAX;
@@ -143,7 +147,7 @@ pub(crate) async fn watch(
     in_flight: InFlight,
     connection: Option<Extension<Connection>>,
     headers: HeaderMap,
-) -> Result<Sse<impl Stream<Item = Result<Message, Infallible>>>, Refusal> {
+) -> Result<impl IntoResponse, Refusal> {
     let (seen, place) = seen(&headers)?;
     let first = parse_revision(query.rev.as_deref())?;
     let filter = Filter::new(query)?.of(&app, &client)?;
@@ -204,10 +208,12 @@ pub(crate) async fn watch(
     let messages = stream::unfold(feed, async |mut feed| {
         // The right may have ended while the feed was waiting.
         let message = feed.next().await.filter(|_| !feed.permit.is_revoked())?;
-        Some((Ok(message), feed))
+        Some((Ok::<_, Infallible>(message), feed))
     });
     let messages = stream::iter(opening).chain(messages);
-    Ok(Sse::new(messages).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)))
+    let pulse = headers.contains_key(PULSE).then_some([(PULSE, "true")]);
+    let keep_alive = KeepAlive::new().interval(pulse.map_or(KEEP_ALIVE, |_| PULSE_EVERY));
+    Ok((pulse, Sse::new(messages).keep_alive(keep_alive)))
 }
 
 pub(crate) fn too_many_watchers(full: Full) -> Refusal {
