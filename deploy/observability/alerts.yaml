@@ -86,6 +86,28 @@ groups:
           description: >-
             Requests still work. "dui status" on such a node gives the cause and the remedy.
 
+      - alert: DuiUnhealthy
+        # The leader knows the problems of all members, also of those that nobody scrapes.
+        expr: max by (namespace, job) (dui_verdict) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The cluster of {{ $labels.job }} is not healthy
+          description: >-
+            "dui status" names each problem, its host and its remedy.
+
+      - alert: DuiServiceDown
+        expr: max by (namespace, job, name) (dui_service_healthy_instances) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The service {{ $labels.name }} has no healthy instance
+          description: >-
+            "dui services NAME" says why. "dui service deregister ID" at its node dismisses an
+            instance that has crashed.
+
       - alert: DuiProofRefused
         expr: sum by (namespace, job) (increase(dui_proofs_refused_total[5m])) > 0
         labels:

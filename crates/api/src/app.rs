@@ -349,6 +349,7 @@ impl App {
     /// Uses the certificate of the cluster's own authority, unless [`Self::use_tls`] has set one.
     #[doc(hidden)]
     pub fn use_issued_tls(&self, tls: Tls) {
+        self.handle().note_issued_expiry(tls.expires_at());
         self.change_tls(|it| it.issued_tls = Some(tls));
     }
 

@@ -4,6 +4,7 @@ pub use crate::access::openness::serve as answer_openness;
 use crate::app::App;
 pub use crate::consul::store::reaper::reap as end_sessions;
 pub use crate::control::cluster::answer as answer_status;
+pub use crate::control::report::{answer as answer_reports, note_settings, note_warning};
 pub use crate::trust::follow::follow as follow_tokens;
 
 /// Answers status queries with the status of this node, until this node stops.
@@ -12,13 +13,13 @@ pub use crate::trust::follow::follow as follow_tokens;
 pub async fn tell_status(app: App) {
     let answers = async {
         tokio::join!(
-            answer_status(&app),
-            answer_openness(&app),
-            follow_tokens(&app)
+            answer_status(app.clone()),
+            answer_openness(app.clone()),
+            follow_tokens(app.clone())
         )
     };
     tokio::select! {
         _ = answers => {}
-        () = end_sessions(&app) => {}
+        () = end_sessions(app.clone(), app.handle().duty("end Consul's sessions")) => {}
     }
 }

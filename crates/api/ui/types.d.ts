@@ -53,6 +53,7 @@ interface Condition {
 }
 
 interface HealthReport {
+  verdict: "healthy" | "warning" | "critical";
   conditions: Condition[];
   store: {bytes: number; quota_bytes: number} | null;
 }

@@ -18,18 +18,28 @@ pub(crate) fn spawn(config: &Config, node: &Handle, http: &mut Guarded) -> JoinS
     #[cfg(feature = "http")]
     {
         use dui_api::tasks as api;
-        http.spawn(|app| async move { api::answer_status(&app).await });
-        http.spawn(|app| async move { api::answer_openness(&app).await });
-        http.spawn(|app| async move { api::follow_tokens(&app).await });
-        http.spawn(|app| async move { api::end_sessions(&app).await });
-        http.spawn(dui_api::App::serve_tunnels);
-        if let Some(renew_credentials) = http.take_renewer() {
-            http.spawn(|_| renew_credentials);
-        }
+        let (app, duty) = (http.app(), |work| node.duty(work));
+        let app = || app.clone();
+        let tasks = [
+            duty("tell its status").serve(api::answer_status(app())),
+            duty("tell who may use it").serve(api::answer_openness(app())),
+            duty("contribute to bug reports").serve(api::answer_reports(app())),
+            duty("follow the cluster's tokens").serve(api::follow_tokens(app())),
+            duty("end Consul's sessions").tend(|it| api::end_sessions(app(), it)),
+            duty("answer older nodes").serve(app().serve_tunnels()),
+        ];
+        let renewer = http
+            .take_renewer()
+            .map(|it| duty("renew its certificate").serve(it));
+        tasks
+            .into_iter()
+            .chain(renewer)
+            .for_each(|it| http.spawn(it));
     }
     let mut backups = JoinSet::new();
     if let Some(schedule) = Schedule::of(config) {
-        backups.spawn(schedule.run(node.clone(), http.backup_metrics()));
+        let work = |duty| schedule.run(node.clone(), duty, http.backup_metrics());
+        backups.spawn(node.backup_duty().tend(work).run());
     }
     backups
 }

@@ -3,7 +3,6 @@
 //! The crate `dui` lists the work of the layers above in its own `tasks`.
 
 use dui_core::{NodeId, Role};
-use tokio::spawn;
 
 use crate::handle::Handle;
 use crate::host::sizing::Needs;
@@ -12,22 +11,34 @@ use crate::rpc::RpcServer;
 use crate::{health, managers, service};
 
 pub(crate) fn start(node: &Handle, me: NodeId, rpc: &RpcServer, needs: Option<Needs>) {
-    let (options, node) = (&node.kit.options, || node.clone());
-    spawn(service::serve(node().service(), rpc.links()));
-    spawn(service::top::answer(node()));
-    spawn(health::watch(node()));
-    spawn(managers::follow_leader(node()));
-    if let Some(needs) = needs {
-        spawn(needs.check());
-    }
-    spawn(own_tags::keep(node(), options.tags.clone()));
-    if options.role == Role::Manager {
-        spawn(managers::serving::seek_heirs(node(), me));
-        spawn(managers::zones::survey(node(), me));
-        spawn(service::roster::roll_out(node(), me));
-    }
-    spawn(managers_keys::tell(node()));
+    let (options, duty, node) = (&node.kit.options, |work| node.duty(work), || node.clone());
+    let mut tasks = vec![
+        duty("answer other nodes").serve(service::serve(node().service(), rpc.links())),
+        duty("count its clients").serve(service::top::answer(node())),
+        duty("judge its health").serve(health::watch(node())),
+        duty("follow the leader").serve(managers::follow_leader(node())),
+        duty("publish its tags").tend(|it| own_tags::keep(node(), it, options.tags.clone())),
+        duty("name its keys").serve(managers_keys::tell(node())),
+    ];
+    tasks.extend(needs.map(|it| duty("check its host").once(it.check())));
     if options.keys.primary().is_some() {
-        spawn(own_keys::keep(node()));
+        tasks.push(duty("publish its fingerprints").tend(|it| own_keys::keep(node(), it)));
+    }
+    if options.role == Role::Manager {
+        tasks.extend([
+            duty("find a manager with the API").once(managers::serving::seek_heirs(node(), me)),
+            duty("survey the zones").once(managers::zones::survey(node(), me)),
+            duty("roll out tokens and keys").tend(|it| service::roster::roll_out(node(), it, me)),
+        ]);
+    }
+    if let Some(rpc) = node().rpc {
+        tasks.extend([
+            duty("find a way to the leader").serve(service::find_ways(node(), rpc.clone())),
+            duty("report to the leader").serve(health::ring(node(), rpc.clone())),
+            duty("visit the members").serve(health::patrol(node(), rpc, me)),
+        ]);
+    }
+    for task in tasks {
+        tokio::spawn(task.run());
     }
 }

@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use dui_node::health::Duty;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
 /// The pause after a failed round.
 const RETRY: Duration = Duration::from_secs(1);
+const ROUND_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
 pub(crate) struct Job {
@@ -38,14 +40,14 @@ impl Job {
     }
 
     /// Runs the rounds, and repeats one that fails. `warn` gets the first error of a series.
-    pub(crate) async fn work<F>(&self, mut round: impl FnMut() -> F, warn: fn(&str))
+    pub(crate) async fn work<F>(&self, duty: Duty, mut round: impl FnMut() -> F, warn: fn(&str))
     where
         F: Future<Output = Result<(), String>>,
     {
         let mut asked = self.asked.subscribe();
         loop {
             let covered = *asked.borrow_and_update();
-            let result = round().await;
+            let result = duty.attempt(ROUND_MAX, round()).await;
             let (_, before) = self.done.send_replace((covered, result.clone()));
             match result {
                 Ok(()) => asked.changed().await.expect("the sender is in self"),

@@ -23,7 +23,11 @@ pub(crate) async fn publish(state: &State, catch_ups: mpsc::Sender<CatchUp>) {
     };
     state
         .publishing
-        .work(|| round(state, &catch_ups), warn)
+        .work(
+            state.node.duty("publish its instances"),
+            || round(state, &catch_ups),
+            warn,
+        )
         .await;
 }
 

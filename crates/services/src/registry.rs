@@ -93,7 +93,14 @@ pub(crate) async fn save(state: &State) {
         );
     };
     let on_disk = Arc::default();
-    state.saving.work(|| round(state, &on_disk), warn).await;
+    state
+        .saving
+        .work(
+            state.node.duty("save its instances"),
+            || round(state, &on_disk),
+            warn,
+        )
+        .await;
 }
 
 async fn round(state: &State, on_disk: &Arc<Mutex<OnDisk>>) -> Result<(), String> {

@@ -61,7 +61,8 @@ impl Access {
 }
 
 /// Answers the questions of other nodes. On the leader, logs each node that is too open, once.
-pub async fn serve(app: &App) {
+pub async fn serve(app: App) {
+    let app = &app;
     let mut queries = app.handle().answer_queries(Some(QUERY.into()));
     let answering = async {
         while let Some(query) = queries.next().await {

@@ -18,6 +18,10 @@ pub(crate) fn check_role(
     request: &Request,
 ) -> Result<Option<Command>, Refusal> {
     let client = client(request.extensions())?;
+    // Only the node itself can test its sockets, so a worker's own commands may ask it to.
+    if command == Some("doctor") && client.has_all_services() {
+        return Ok(None);
+    }
     let checked = client.check(role);
     checked.inspect_err(|_| {
         // The rest of a command's path can have a secret, such as a token to revoke.

@@ -57,10 +57,10 @@ pub(crate) async fn cluster(State(app): State<App>) -> Result<Json<ClusterStatus
 }
 
 /// Answers the queries that `GET /v1/cluster` sends.
-pub async fn answer(app: &App) {
+pub async fn answer(app: App) {
     let mut queries = app.handle().answer_queries(Some(QUERY.into()));
     while let Some(query) = queries.next().await {
-        if let Ok(status) = status::of(app).await {
+        if let Ok(status) = status::of(&app).await {
             let status = NodeStatus {
                 // Omit the list of discovery providers, so that the answer fits into the limit of 8
                 // KiB.

@@ -8,12 +8,14 @@ use dui_client::{Check, CheckState, Code, Diagnosis, Finding, Problem};
 use dui_node::PeerPlace;
 use dui_node::core::diagnosis;
 use dui_node::health::{Condition, Severity};
-use serde::Deserialize;
+use futures_util::future::OptionFuture;
+use serde::{Deserialize, Serialize};
 use utoipa::IntoParams;
 
+use crate::access::auth::{Principal, Role};
 use crate::access::openness;
 use crate::app::App;
-use crate::control::managers_keys;
+use crate::control::{managers_keys, report};
 use crate::exchange::answer::Json;
 use crate::exchange::ask::{ask, ask_within};
 use crate::exchange::extract::Query;
@@ -34,6 +36,17 @@ pub(crate) struct DoctorQuery {
     /// Additional addresses to examine: `HOST[:PORT]`, separated by commas, at most 64.
     #[param(example = "10.0.0.8,seed.example:7781")]
     join: Option<String>,
+    /// Only for `dui doctor --report`: adds the files of its archive.
+    #[param(ignore)]
+    report: Option<String>,
+}
+
+#[derive(Serialize)]
+pub(crate) struct Examined {
+    #[serde(flatten)]
+    diagnosis: Diagnosis,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    files: Option<report::Files>,
 }
 
 /// Find out why nodes do not find one another, or why writes fail.
@@ -52,26 +65,73 @@ pub(crate) struct DoctorQuery {
 )]
 pub(crate) async fn doctor(
     State(app): State<App>,
+    client: Principal,
     Query(query): Query<DoctorQuery>,
-) -> Result<Json<Diagnosis>, Refusal> {
+) -> Result<Json<Examined>, Refusal> {
     let places = places(query.join.as_deref().unwrap_or_default())?;
     let examining = ask_within(TIMEOUT, app.handle().examine(&places));
     let (open, refused) = (openness::findings(&app), managers_keys::findings(&app));
-    let (found, open, refused) = tokio::join!(examining, open, refused);
+    let files = OptionFuture::from(query.report.map(|_| report::collect(&app)));
+    let (found, open, refused, narrow, files) =
+        tokio::join!(examining, open, refused, app.handle().narrow_links(), files);
     let mut found = diagnosis(&found?);
     found.findings.extend(refused.into_iter().chain(open));
     found.notes.extend(services::access::notes(&app));
+    if app.trust().enrolment.get().is_some() {
+        for_joined_host(&mut found);
+    }
     found.healthy = found.findings.is_empty();
     let health = ask(app.handle().cluster_health()).await?;
-    Ok(Json(with_health(found, health.conditions)))
+    let names_clients = client.role() == Role::Admin && files.is_none();
+    let mut conditions = if names_clients {
+        health
+    } else {
+        health.anonymous()
+    }
+    .conditions;
+    conditions.retain(|old| !narrow.iter().any(|it| it.cause == old.cause));
+    conditions.extend(narrow);
+    Ok(Json(Examined {
+        diagnosis: with_health(found, conditions),
+        files: files.transpose()?,
+    }))
+}
+
+/// A host of `dui init` or `dui join` gets its key and the addresses of its peers from the managers.
+fn for_joined_host(found: &mut Diagnosis) {
+    found
+        .findings
+        .retain(|it| !["multicast_blocked", "broadcast_blocked"].contains(&&*it.code));
+    for check in found
+        .checks
+        .iter_mut()
+        .filter(|it| it.state == CheckState::Wrong)
+    {
+        if ["multicast", "broadcast"].contains(&&*check.name) {
+            (check.state, check.detail) = (CheckState::Skipped, "blocked, and not needed".into());
+        }
+    }
+    for it in found.findings.iter_mut().chain(&mut found.notes) {
+        if ["other_key", "other_cluster"].contains(&&*it.code) {
+            it.remedy = "if it has joined this cluster, let it reach the managers' client ports, \
+                where it gets the key. Any other node can stay apart, or come in by \"dui join\""
+                .into();
+        }
+    }
 }
 
 fn with_health(mut found: Diagnosis, conditions: Vec<Condition>) -> Diagnosis {
     let is_well = conditions.iter().all(|it| it.severity == Severity::Info);
+    if let Some(narrow) = conditions.iter().find(|it| it.name == "link_narrow")
+        && let Some(check) = found.checks.iter_mut().find(|it| it.name == "packet_size")
+    {
+        (check.state, check.subject) = (CheckState::Wrong, narrow.node.clone());
+        check.detail = "full packets, both ways".into();
+    }
     found.healthy &= is_well;
     found.checks.push(Check {
         name: "health".into(),
-        subject: "this node, voters".into(),
+        subject: "all members".into(),
         state: if is_well {
             CheckState::Ok
         } else {

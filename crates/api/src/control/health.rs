@@ -13,18 +13,18 @@ use std::time::Duration;
 use axum::extract::{Request, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
-use dui_client::{Code, Health, HealthCondition, HealthReport, Problem, StoreUse};
+use dui_client::{Code, Health, HealthReport, Problem};
 use dui_node::health::Condition;
 
-use crate::access::auth::{Principal, Role};
+use crate::access::auth::Principal;
 use crate::access::guard::check_metrics;
 use crate::app::App;
+use crate::control::verdict;
 use crate::exchange::answer::Json;
 use crate::exchange::ask::{ask, ask_within};
 use crate::exchange::openapi::Always;
 use crate::exchange::refusal::Refusal;
 use crate::metrics;
-use crate::services::down;
 
 /// The longest time that a probe waits for the node's main loop. After this time, the probe
 /// reports that the node is stalled.
@@ -85,7 +85,7 @@ pub(crate) async fn ready(State(app): State<App>) -> Answer {
     Err(Refusal::new(Code::NotReady, reasons.join(". ")))
 }
 
-/// What is wrong with this node, with the voters of its cluster, and with services.
+/// Whether the cluster is healthy, and what is wrong with its members and services.
 ///
 /// The node asks the voters, and waits at most 1.5 s for them. The status is 200 even if the node
 /// is not ready.
@@ -98,39 +98,7 @@ pub(crate) async fn report(
     client: Principal,
 ) -> Result<Json<HealthReport>, Refusal> {
     let health = ask(app.handle().cluster_health()).await?;
-    let health = if client.role() == Role::Admin {
-        health
-    } else {
-        health.anonymous()
-    };
-    let mut report = HealthReport::default();
-    report.ready = health.ready;
-    report.conditions = health.conditions.into_iter().map(condition).collect();
-    if let Some(down) = down::condition(&app, &client) {
-        let faults = report
-            .conditions
-            .partition_point(|it| it.severity != "info");
-        report.conditions.insert(faults, down);
-    }
-    report.cluster_version = health.cluster_version;
-    report.store = health.store.map(|found| {
-        let mut store = StoreUse::default();
-        (store.bytes, store.quota_bytes) = (found.bytes, found.quota_bytes);
-        store
-    });
-    Ok(Json(report))
-}
-
-fn condition(found: Condition) -> HealthCondition {
-    let mut told = HealthCondition::default();
-    told.name = found.name;
-    told.node = found.node;
-    told.severity = found.severity.as_str().into();
-    told.unready = found.unready;
-    told.cause = found.cause;
-    told.remedy = found.remedy;
-    told.for_ms = found.lasted.as_millis() as u64;
-    told
+    verdict::report(&app, &client, health).await.map(Json)
 }
 
 /// The metrics in the text format of Prometheus. Served on the health port.
@@ -158,7 +126,12 @@ pub(crate) async fn as_etcd(State(app): State<App>, request: Request) -> impl In
 
 /// The metrics, for a client that may see them.
 pub(crate) async fn scrape(State(app): State<App>) -> Result<impl IntoResponse, Refusal> {
+    Ok(([(CONTENT_TYPE, metrics::CONTENT_TYPE)], page(&app).await?))
+}
+
+pub(super) async fn page(app: &App) -> Result<String, Refusal> {
     let handle = app.handle();
+    let verdict = verdict::gauge(app).await?;
     let scraped = metrics::Scraped {
         counters: ask(handle.counters()).await?,
         members: ask(handle.state_counts()).await?,
@@ -166,6 +139,7 @@ pub(crate) async fn scrape(State(app): State<App>) -> Result<impl IntoResponse, 
         shared: ask(handle.shared()).await?,
         leadership: ask(handle.leader()).await?,
         health: ask(handle.health()).await?,
+        verdict,
         group: handle.group(),
         shared_syncs: handle.shared_syncs(),
         view: handle.views().views.last().map(|view| view.number),
@@ -185,9 +159,8 @@ pub(crate) async fn scrape(State(app): State<App>) -> Result<impl IntoResponse, 
         instances: app
             .services()
             .ok()
-            .and_then(metrics::Instances::of)
+            .and_then(|it| metrics::Instances::of(it, handle.consistent().has_copy()))
             .unwrap_or_default(),
     };
-    let text = metrics::text(&scraped);
-    Ok(([(CONTENT_TYPE, metrics::CONTENT_TYPE)], text))
+    Ok(metrics::text(&scraped))
 }

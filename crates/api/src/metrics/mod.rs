@@ -40,6 +40,8 @@ pub(crate) struct Scraped {
     pub(crate) shared: SharedInfo,
     pub(crate) leadership: LeaderStatus,
     pub(crate) health: Health,
+    /// `None` on a node that follows a leader.
+    pub(crate) verdict: Option<u8>,
     /// The Raft group of the managers, if this node takes part in it.
     pub(crate) group: Option<GroupInfo>,
     /// How long it took to flush the shared entries to disk (`fsync`). `None` without a data
@@ -75,6 +77,10 @@ pub(crate) fn text(scraped: &Scraped) -> String {
     let mut page = Page::default();
     page.node(scraped);
     page.health(&scraped.health);
+    if let Some(verdict) = scraped.verdict {
+        let help = "The health of the cluster: 0 healthy, 2 warning, 3 critical.";
+        page.one("dui_verdict", "gauge", help, verdict);
+    }
     let name = "dui_auth_failures_total";
     let help = "Requests that were refused because authentication failed.";
     page.family(name, "counter", help);

@@ -81,7 +81,8 @@ impl App {
 }
 
 /// Runs until the node stops.
-pub async fn follow(app: &App) {
+pub async fn follow(app: App) {
+    let app = &app;
     let (trust, mut queries) = (app.trust(), app.handle().answer_queries(Some(QUERY.into())));
     if trust.token_list.borrow().is_none() {
         app.recall_tokens(None).await;

@@ -1,9 +1,9 @@
 // Overview: what is wrong and what to do, the quorum, the space, the load, and what has happened.
 
 import {h} from "../lib/dom.js";
-import {bytes, count, duration, number, rounded, sentence, shellWord} from "../lib/format.js";
+import {bytes, count, duration, number, rounded, sentence} from "../lib/format.js";
 import {poll} from "../lib/live.js";
-import {badge, card, command, heading, loaded, note} from "../lib/parts.js";
+import {badge, card, heading, loaded, note} from "../lib/parts.js";
 import {link} from "../lib/route.js";
 import {cluster, parts} from "../state/cluster.js";
 import {rates} from "../state/samples.js";
@@ -13,7 +13,7 @@ import {timeline} from "./timeline.js";
 
 /** @typedef {{severity: Condition["severity"], title: string, where: string, cause: Content, remedy: Content}} Issue */
 
-const SEVERITIES = ["critical", "warning", "info"];
+const TONES = {healthy: "good", warning: "warn", critical: "bad"};
 
 export function overview() {
   /** @type {Live<HealthReport>} */
@@ -39,18 +39,18 @@ export function overview() {
 
 /** @param {Live<HealthReport>} health */
 function verdict(health) {
-  const issues = [...leaderIssues(health.value), ...conditions(health.value), ...memberIssues(health.value)];
-  issues.sort((a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity));
+  const issues = conditions(health.value);
   const problems = issues.filter(issue => issue.severity !== "info");
+  const found = health.value && health.value.verdict;
   const isUnknown = !health.value || !cluster.leader || health.error || cluster.trouble;
   const [tone, title] =
-    problems.length ? [problems[0].severity === "critical" ? "bad" : "warn", count(problems.length, "problem")] :
+    found && found !== "healthy" ? [TONES[found], count(problems.length, "problem")] :
     isUnknown ? ["idle", health.error || cluster.trouble ? "The health is unknown" : "Asking the voters…"] :
     ["good", "The cluster is healthy"];
   return h("section.card.verdict", {class: tone},
     h("h2", {"aria-live": "polite"}, title),
     health.error && loaded(health, () => null),
-    tone === "good" && note("There is a leader, no member or service is down, and no voter reports a problem."),
+    tone === "good" && note("There is a leader, no member or service is down, and no member reports a problem."),
     issues.map(({severity, title: name, where, cause, remedy}) => h("div.issue", {key: name + where},
       h("h3", {}, badge(severity), name, h("small", {}, where)),
       h("p", {}, cause),
@@ -69,45 +69,6 @@ function conditions(report) {
     cause: sentence(cause),
     remedy: sentence(remedy),
   }));
-}
-
-/**
- * @param {HealthReport | undefined} report
- * @param {string[]} names
- */
-const has = (report, ...names) => report && report.conditions.some(it => names.includes(it.name));
-
-/**
- * The health model waits before it reports a missing leader. The page shows it at once.
- * @param {HealthReport | undefined} report
- * @returns {Issue[]}
- */
-function leaderIssues(report) {
-  const {leader} = cluster;
-  if (!leader || leader.state === "led" || has(report, "no_leader", "no_quorum")) return [];
-  const cause = "Consistent entries and locks wait for one. Members, services and shared entries still work.";
-  return [{severity: "critical", title: "There is no leader", where: "", cause, remedy: null}];
-}
-
-/**
- * The failed members, except for the voters that a condition already names.
- * @param {HealthReport | undefined} report
- * @returns {Issue[]}
- */
-function memberIssues(report) {
-  const raft = parts();
-  const hasVoters = has(report, "voter_down", "no_quorum");
-  const failed = [...cluster.members.values()]
-    .filter(({id, state}) => state === "failed" && !(hasVoters && raft.get(id) === "voter"));
-  if (!failed.length) return [];
-  const names = failed.slice(0, 12).map(({id, name}) => h("a.chip", {href: link("members", {id})}, name));
-  return [{
-    severity: "warning",
-    title: `${count(failed.length, "member has", "members have")} failed`,
-    where: "",
-    cause: h("span.chips", {}, names, failed.length > names.length && `and ${failed.length - names.length} more`),
-    remedy: ["Start it again. If it is gone for good:", command(`dui forget ${shellWord(failed[0].id.slice(0, 12))}`)],
-  }];
 }
 
 /**

@@ -26,6 +26,7 @@ struct WithHealth<'a, T> {
     conditions: &'a [HealthCondition],
     store: Option<StoreUse>,
     cluster_version: Option<u32>,
+    backup_age_ms: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     protection: Option<&'a Protection>,
 }
@@ -38,6 +39,7 @@ impl<'a, T> WithHealth<'a, T> {
             conditions: &report.conditions,
             store: report.store,
             cluster_version: report.cluster_version,
+            backup_age_ms: report.backup_age_ms,
             protection: None,
         }
     }
@@ -53,7 +55,7 @@ pub(crate) async fn status(args: StatusArgs) -> Result<u8, Failure> {
         report => Some(report?),
     };
     let status = client.status().await?;
-    let verdict = Verdict::of(&client, &status, report.as_ref()).await;
+    let verdict = Verdict::of(&status, report.as_ref());
     let report = report.unwrap_or_default();
     let code = if args.check && !verdict.is_healthy() {
         FAILED
@@ -137,6 +139,10 @@ fn fields(status: &NodeStatus, report: &HealthReport, protection: Option<&Protec
         );
     }
     record.field("disk", disk(status.disk.as_ref()));
+    if let Some(ms) = report.backup_age_ms {
+        let age = jiff::SignedDuration::from_secs((ms / 1_000).cast_signed());
+        record.field("backup", format!("{age:#} old"));
+    }
     for found in &report.conditions {
         condition(&mut record, found);
     }

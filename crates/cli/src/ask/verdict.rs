@@ -1,6 +1,6 @@
-//! Verdict: whether the cluster is healthy, by the rules of the dashboard's overview.
+//! Verdict: shows the node's verdict on its cluster.
 
-use dui_client::{Client, HealthReport, LeaderState, MemberState, NodeStatus, Part};
+use dui_client::{HealthReport, NodeStatus};
 use serde::Serialize;
 
 use crate::table::Cell;
@@ -9,53 +9,28 @@ use crate::text::Paint;
 #[derive(Debug, Serialize)]
 pub(super) struct Verdict {
     /// `healthy`, `warning` or `critical`; `unknown` if the node is too old to tell.
-    verdict: &'static str,
+    verdict: String,
     problems: Vec<String>,
 }
 
 impl Verdict {
-    pub(super) async fn of(
-        client: &Client,
-        status: &NodeStatus,
-        report: Option<&HealthReport>,
-    ) -> Self {
-        let conditions = report.map_or(&[][..], |it| &it.conditions);
-        let has = |names: [&str; 2]| {
-            conditions
-                .iter()
-                .any(|it| names.contains(&it.name.as_str()))
-        };
-        let faults = conditions.iter().filter(|it| it.severity != "info");
+    pub(super) fn of(status: &NodeStatus, report: Option<&HealthReport>) -> Self {
+        let conditions = report.iter().flat_map(|it| &it.conditions);
+        let faults = conditions.filter(|it| it.severity != "info");
         let mut problems = Vec::from_iter(faults.map(|it| it.name.clone()));
-        // The health model waits before it reports a missing leader.
-        let lacks_leader =
-            status.leader.state != LeaderState::Led && !has(["no_leader", "no_quorum"]);
-        if lacks_leader {
-            problems.insert(0, "no_leader".into());
-        }
-        // A condition may name the failed voters already.
-        let named = match has(["voter_down", "no_quorum"]) {
-            true => client
-                .managers()
-                .await
-                .map(|it| it.managers)
-                .unwrap_or_default(),
-            false => Vec::new(),
+        let verdict = match report.and_then(|it| it.verdict.as_deref()) {
+            Some(verdict) => verdict,
+            // An older node has no verdict, and no condition for failed members.
+            None if problems.is_empty() && status.members.failed > 0 => {
+                problems.push("members_failed".into());
+                "warning"
+            }
+            None => report.map_or("unknown", HealthReport::judged),
         };
-        let named = named
-            .iter()
-            .filter(|it| it.part == Part::Voter && it.state == MemberState::Failed);
-        if status.members.failed as usize > named.count() {
-            problems.push("members_failed".into());
+        Self {
+            verdict: verdict.into(),
+            problems,
         }
-        let verdict = if lacks_leader || conditions.iter().any(|it| it.severity == "critical") {
-            "critical"
-        } else if !problems.is_empty() {
-            "warning"
-        } else {
-            report.map_or("unknown", |_| "healthy")
-        };
-        Self { verdict, problems }
     }
 
     pub(super) fn is_healthy(&self) -> bool {

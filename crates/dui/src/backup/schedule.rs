@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use dui_node::Handle;
+use dui_node::health::Duty;
 use dui_node::kv::Level;
 use dui_node::service::{Error, Service};
 use futures_util::StreamExt;
@@ -30,6 +31,8 @@ use crate::files::save::Draft;
 
 /// The longest pause after a backup has failed.
 const RETRY: Duration = Duration::from_secs(30);
+/// A backup that takes longer than this, or than its interval, counts as failing until it ends.
+const TURN_MAX: Duration = Duration::from_secs(600);
 /// The longest wait for the next piece. The leader encodes the state twice before the first one.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(120);
 /// An unfinished file that nobody has written for this long was left by a killed process.
@@ -68,17 +71,23 @@ impl Schedule {
     }
 
     /// Makes backups for ever. `note` gets the time of the newest, and the number of failures.
-    pub(crate) async fn run(mut self, handle: Handle, note: impl Fn(SystemTime, u64)) {
+    pub(crate) async fn run(mut self, handle: Handle, duty: Duty, note: impl Fn(SystemTime, u64)) {
         let (mut newest, mut failures) = (SystemTime::now(), 0);
         note(newest, failures);
         // If the directory cannot be read, the first backup fails and reports it.
-        newest = self.apart(Self::unsaved_since).await.unwrap_or(newest);
+        let limit = self.every.clamp(TURN_MAX / 30, TURN_MAX);
+        newest = duty
+            .attempt(limit, self.apart(Self::unsaved_since))
+            .await
+            .unwrap_or(newest);
+        duty.rest();
         loop {
             note(newest, failures);
             handle.consistent().other_leader(None).await;
-            let pause = match self.turn(&handle).await {
+            let pause = match duty.attempt(limit, self.turn(&handle)).await {
                 Ok(made) => {
                     newest = made;
+                    handle.note_backup(made);
                     self.every
                         .saturating_sub(made.elapsed().unwrap_or_default())
                 }
@@ -104,6 +113,10 @@ impl Schedule {
         let cluster = format!("{:016x}", header.cluster_id);
         let saved = self.apart(Self::list).await?;
         self.note_future(&saved);
+        saved
+            .iter()
+            .rfind(|it| self.counts(it, &cluster))
+            .inspect(|it| handle.note_backup(it.made));
         let is_fresh = |it: &&Saved| {
             self.counts(it, &cluster) && it.made.elapsed().is_ok_and(|age| age < self.every)
         };

@@ -154,11 +154,12 @@ impl Opened {
 
 impl Guarded {
     /// Runs a task until [`Http::close`].
-    pub(crate) fn spawn<F>(&mut self, task: impl FnOnce(App) -> F)
-    where
-        F: Future<Output = ()> + Send + 'static,
-    {
-        self.tasks.spawn(task(self.app.clone()));
+    pub(crate) fn spawn(&mut self, task: dui_node::health::Task) {
+        self.tasks.spawn(task.run());
+    }
+
+    pub(crate) fn app(&self) -> App {
+        self.app.clone()
     }
 
     /// The task that renews the credentials of an enrolled host, and notices its expulsion.

@@ -116,11 +116,18 @@ impl Consistent {
     }
 
     /// How long this node may have missed changes. On a voter, this is the time since it last
-    /// followed the log, or led with a majority. On other nodes, it is the time without a leader.
+    /// followed the log, or led with a majority. On other nodes, it is the time without a leader
+    /// that they can reach.
     pub fn unfollowed(&self) -> Duration {
         match self.0.managers.group() {
             Some(group) if self.replica().has_copy() => group.unfollowed(),
-            _ => self.replica().leaderless_for(),
+            _ => match self.replica().place() {
+                Some(Place::There(leader)) => self.0.service.ways.lost_for(leader),
+                _ => self
+                    .replica()
+                    .leaderless_for()
+                    .max(self.0.service.ways.lost_any_for()),
+            },
         }
     }
 
@@ -135,9 +142,14 @@ impl Consistent {
     /// The reason why that node cannot be reached.
     pub async fn connect(&self, to: NodeId) -> Result<Tunnel, String> {
         let rpc = self.0.rpc.as_ref().ok_or("this node only diagnoses")?;
-        rpc.tunnel(Kind::Tunnel, Purpose::Requests, to)
-            .await
-            .map_err(|unreached| unreached.0)
+        rpc.tunnel(
+            Kind::Tunnel,
+            Purpose::Requests,
+            to,
+            self.0.service.ways.via(to),
+        )
+        .await
+        .map_err(|unreached| unreached.0)
     }
 
     /// Waits for the next stream that another node opens to this node. Returns `None` if this node

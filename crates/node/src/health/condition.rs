@@ -23,6 +23,9 @@ pub struct Health {
     pub store: Option<StoreUse>,
     /// The cluster version. `None` if no copy of the managers' state was at hand.
     pub cluster_version: Option<u32>,
+    /// The age of the newest scheduled backup. `None` if no node that was asked has one.
+    #[serde(default)]
+    pub backup_age: Option<Duration>,
 }
 
 impl Health {
@@ -83,6 +86,14 @@ impl Condition {
         Self { unready, ..self }
     }
 
+    /// For a case in which the usual remedy cannot be followed, or would do harm.
+    pub(super) fn advising(self, remedy: &str) -> Self {
+        Self {
+            remedy: remedy.into(),
+            ..self
+        }
+    }
+
     pub(super) fn unready(self) -> Self {
         self.unready_if(true)
     }
@@ -124,7 +135,7 @@ macro_rules! kinds {
         /// The names of all conditions that this version reports.
         pub const CONDITIONS: &[&str] = &[$($name),+];
 
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub(super) enum Kind {
             $($kind),+
         }
@@ -228,6 +239,17 @@ kinds! {
         "delete some of its keys, or make a token with a larger --quota; \"dui top\" shows all";
     WritesQueued = "writes_queued",
         "clients take turns, so only busy ones wait; \"dui top\" shows them";
+    LinkBroken = "link_broken",
+        "let TCP pass between the peer ports of the two hosts; \"dui doctor\" on either says more";
+    LinkNarrow = "link_narrow",
+        "give all interfaces and switches between them the same MTU. Until then, run \"sysctl \
+         net.ipv4.tcp_mtu_probing=1\" on both hosts";
+    HostStarved = "host_starved",
+        "give this host more CPU time or memory: look for steal time, swapping and CPU limits";
+    BackupFailing = "backup_failing",
+        "check --backup-dir, its owner and its disk; the node tries again within 30 s";
+    DutyFailing = "duty_failing", "remove the cause. If the task has ended, restart the node";
+    DiskSlow = "disk_slow", "give the data directory a faster disk, or a disk of its own";
 }
 
 impl Kind {
@@ -243,4 +265,10 @@ impl Kind {
             lasted: Duration::ZERO,
         }
     }
+}
+
+/// Conditions travel to other nodes, in answers of limited size.
+pub(super) fn brief(text: &str) -> String {
+    const BYTES_MAX: usize = 512;
+    text[..text.floor_char_boundary(BYTES_MAX)].into()
 }

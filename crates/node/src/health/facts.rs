@@ -1,9 +1,10 @@
 //! Facts: everything from which a node judges its health. The default describes a healthy worker.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::condition::{Severity, StoreUse};
+use super::condition::{Kind, Severity, StoreUse};
 use crate::limits::peer_port::Fill;
 use crate::managers::Copies;
 use crate::service::top::pressure::Pressure;
@@ -18,6 +19,8 @@ pub(super) struct Facts {
     pub(super) seat: Seat,
     pub(super) cluster: Cluster,
     pub(super) log: Log,
+    /// How long the latest sync of that log took.
+    pub(super) last_sync: Duration,
     /// For how long this voter or learner has not been level with a leader.
     pub(super) unfollowed: Duration,
     /// `None` if this node has no copy of the managers' state that is kept up to date.
@@ -30,10 +33,14 @@ pub(super) struct Facts {
     pub(super) pressure: Pressure,
     /// For how long the certificate of the client port stays valid. Zero if it has expired.
     pub(super) certificate_left: Option<Duration>,
-    /// Why files of the node differ from what it uses.
-    pub(super) file_problems: Vec<String>,
-    /// Why this node has no new keys and certificate from the managers.
-    pub(super) not_renewed: Option<String>,
+    /// Whether the certificate from the cluster's own authority has expired.
+    pub(super) has_expired: bool,
+    /// Why duties fail.
+    pub(super) failures: BTreeMap<Kind, Vec<String>>,
+    pub(super) backup_age: Option<Duration>,
+    pub(super) is_starved: bool,
+    /// The name of a leader that this node cannot reach directly, and that of the voter that relays.
+    pub(super) detour: Option<(String, Option<String>)>,
     /// On the leader: the live members that lack the present tokens or keys.
     pub(super) lagging: Vec<String>,
     /// On the leader: why the cluster would not survive the loss of a zone.
@@ -65,6 +72,10 @@ pub(super) struct Cluster {
     pub(super) voters: usize,
     /// The names of the voters that are not alive.
     pub(super) down: Vec<String>,
+    /// How many of them are no members any more.
+    pub(super) forgotten: usize,
+    /// On a voter: the managers that may not vote.
+    pub(super) demoted: Vec<String>,
     /// Whether a voter has the name of this node, but another id.
     pub(super) has_namesake: bool,
     /// Whether this manager was elected, and a majority has stopped answering it.
@@ -145,6 +156,8 @@ pub(super) struct Past {
     pub(super) is_new: bool,
     /// For how long [`Facts::is_unsettled`] has been true.
     pub(super) unsettled: Duration,
+    /// How many recent syncs in a row were slow.
+    pub(super) slow_syncs: u32,
 }
 
 impl Facts {

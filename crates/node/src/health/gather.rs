@@ -7,9 +7,10 @@ use dui_core::{Member, MemberState, NodeId, Now, Peer, Role};
 use dui_raft::group::{Fitness, Group};
 use dui_raft::repair::LogFault;
 
-use super::condition::{Health, Severity, StoreUse};
+use super::condition::{Health, Kind, Severity, StoreUse, brief};
 use super::facts::{Disk, Facts, Log, Replica, Seat, Shared};
-use super::judge::{DESERTED, STUCK};
+use super::judge::{DESERTED, GRACE, STUCK};
+use super::pulse::is_starved;
 use crate::clock;
 use crate::event_loop::core_handle::HandleError;
 use crate::handle::Handle;
@@ -31,6 +32,13 @@ impl Handle {
             facts.cluster.leaderless = leader.why;
             facts.cluster.copies = node.managers.copies();
             node.add_notes(&mut facts);
+            let detour = node
+                .service
+                .ways
+                .detour()
+                .filter(|it| it.since.elapsed() > GRACE);
+            facts.detour =
+                detour.map(|it| (name_of(peer, it.leader), it.via.map(|id| name_of(peer, id))));
             if node.kit.options.role == Role::Manager {
                 node.add_manager(&mut facts, peer, &voters);
             }
@@ -52,17 +60,30 @@ impl Handle {
     /// Tells the node why the set of files with this number is not in use, or that it is.
     #[doc(hidden)]
     pub fn note_file_problem(&self, set: usize, problem: Option<&str>) {
-        let problems = &mut self.monitor.notes().file_problems;
-        match problem {
-            Some(it) => problems.insert(set, brief(it)),
-            None => problems.remove(&set),
-        };
+        let key = (Kind::FileNotInUse, set.to_string());
+        self.monitor
+            .notes()
+            .failures
+            .note(key, clock::mono(), problem);
     }
 
     /// Tells the node why its keys and its certificate are not renewed, or that they are.
     #[doc(hidden)]
     pub fn note_not_renewed(&self, why: Option<&str>) {
-        self.monitor.notes().not_renewed = why.map(brief);
+        let key = (Kind::NotRenewed, String::new());
+        self.monitor.notes().failures.note(key, clock::mono(), why);
+    }
+
+    /// Tells the node when its certificate from the cluster's own authority expires.
+    #[doc(hidden)]
+    pub fn note_issued_expiry(&self, at: SystemTime) {
+        self.monitor.notes().issued_expiry = Some(at);
+    }
+
+    /// Tells the node when its newest scheduled backup was made.
+    #[doc(hidden)]
+    pub fn note_backup(&self, at: SystemTime) {
+        self.monitor.notes().last_backup = Some(at);
     }
 
     /// How much is in use of the limits that all clients share.
@@ -88,8 +109,11 @@ impl Handle {
             .map(|since| clock::mono().saturating_sub(since));
         facts.leaving |= notes.draining;
         facts.certificate_left = notes.certificate_expiry.map(left);
-        facts.file_problems = notes.file_problems.values().cloned().collect();
-        facts.not_renewed.clone_from(&notes.not_renewed);
+        facts.has_expired = notes.certificate_expiry.is_none()
+            && notes.issued_expiry.is_some_and(|it| left(it).is_zero());
+        facts.failures = notes.failures.at(clock::mono());
+        facts.backup_age = notes.last_backup.map(|it| it.elapsed().unwrap_or_default());
+        facts.is_starved = is_starved();
         facts.lagging.clone_from(&notes.lagging);
         facts.zone.clone_from(&notes.zone);
         facts.pressure.clone_from(&notes.pressure);
@@ -137,8 +161,12 @@ impl Handle {
         facts.unfollowed = group.unfollowed();
         let is_silent = raft.quorum_heard.unwrap_or(facts.unfollowed) > DESERTED;
         facts.cluster.deserted = raft.leads && raft.voters.len() > 1 && is_silent;
+        let demoted = group.agreed().borrow().state.demoted().clone();
+        let demoted = demoted.into_iter().filter_map(|id| peer.member(id));
+        facts.cluster.demoted = demoted.map(|it| it.name.to_string()).collect();
         facts.cluster.lacks_api = raft.leads && !self.desk.serves_api();
         let metrics = group.store_metrics();
+        facts.last_sync = metrics.fsync_time_last;
         facts.log = match (fitness, metrics.failed) {
             (Fitness::Diverged, _) => Log::Diverged,
             (_, Some(why)) => Log::Failed(why),
@@ -191,6 +219,10 @@ fn of_peer(peer: &mut Peer, now: Now, options: &Options, voters: &[NodeId]) -> F
         .iter()
         .filter(|id| !peer.member(**id).is_some_and(|it| is_live(&it)));
     facts.cluster.down = down.map(|id| name_of(peer, *id)).collect();
+    facts.cluster.forgotten = voters
+        .iter()
+        .filter(|id| peer.member(**id).is_none())
+        .count();
     facts.cluster.voters = voters.len();
     let mut known = voters.iter().filter_map(|id| peer.member(*id));
     facts.cluster.has_namesake =
@@ -205,10 +237,4 @@ pub(super) fn is_live(member: &Member) -> bool {
 fn name_of(peer: &Peer, id: NodeId) -> String {
     peer.member(id)
         .map_or_else(|| id.to_string(), |member| member.name.to_string())
-}
-
-/// Conditions travel to other nodes, in answers of limited size.
-fn brief(text: &str) -> String {
-    const BYTES_MAX: usize = 512;
-    text[..text.floor_char_boundary(BYTES_MAX)].into()
 }

@@ -27,6 +27,8 @@ pub(super) const STUCK: Duration = Duration::from_secs(5);
 const SLOW_START: Duration = Duration::from_secs(30);
 /// With less free space, even one large record does not fit.
 const FULL_BYTES: u64 = 1 << 20;
+/// Any disk has a slow moment.
+const SLOW_SYNCS_MIN: u32 = 3;
 const CERTIFICATE_NOTICE: Duration = Duration::from_secs(7 * 86_400);
 
 /// The conditions of a node, the most severe one first.
@@ -34,6 +36,10 @@ pub(super) fn judge(facts: &Facts, past: &Past) -> Vec<Condition> {
     // Causes come before their effects, and the sort is stable.
     let mut found = Vec::new();
     found.extend(disk(facts));
+    if past.slow_syncs >= SLOW_SYNCS_MIN {
+        let cause = format!("a sync of the managers' log takes {:.1?}", facts.last_sync);
+        found.push(Kind::DiskSlow.of(Warning, cause));
+    }
     found.extend(clocks(facts));
     let Copies { rivalry, rewind } = &facts.cluster.copies;
     found.extend(rivalry.iter().map(|it| Kind::TwoClusters.of(Critical, it)));
@@ -61,15 +67,17 @@ pub(super) fn judge(facts: &Facts, past: &Past) -> Vec<Condition> {
     found.extend(shared(&facts.shared));
     found.extend(peer_port(facts.peer_port));
     found.extend(facts.certificate_left.and_then(certificate));
-    if !facts.file_problems.is_empty() {
-        found.push(Kind::FileNotInUse.of(Warning, facts.file_problems.join("; ")));
-    }
     found.extend(
         facts
-            .not_renewed
+            .failures
             .iter()
-            .map(|it| Kind::NotRenewed.of(Warning, it)),
+            .map(|(kind, why)| failure(facts, *kind, why.join("; "))),
     );
+    found.extend(detour(facts));
+    if facts.is_starved {
+        let cause = "this process is stopped most of the time, for more than 60 ms at once";
+        found.push(Kind::HostStarved.of(Warning, cause));
+    }
     if let count @ 1.. = facts.lagging.len() {
         let some = facts.lagging[..count.min(5)].join(", ");
         let cause =
@@ -81,6 +89,39 @@ pub(super) fn judge(facts: &Facts, past: &Past) -> Vec<Condition> {
     }
     found.sort_by_key(|it| Reverse(it.severity));
     found
+}
+
+fn failure(facts: &Facts, kind: Kind, cause: String) -> Condition {
+    let found = match kind {
+        Kind::NotRenewed if facts.has_expired => kind.of(
+            Critical,
+            format!("the certificate of the client port has expired: {cause}"),
+        ),
+        _ => kind.of(Warning, cause),
+    };
+    match kind {
+        Kind::NotRenewed if facts.cluster.leaderless.is_some() => found.advising(
+            "start the managers, and let this node reach their client ports; it then renews by \
+             itself. If they all have new addresses, see docs/troubleshooting.md",
+        ),
+        _ => found,
+    }
+}
+
+fn detour(facts: &Facts) -> Option<Condition> {
+    let (leader, via) = facts
+        .detour
+        .as_ref()
+        .filter(|_| facts.cluster.leaderless.is_none())?;
+    let (severity, effect) = match via {
+        Some(via) => (Warning, format!("so requests go through {via}")),
+        None => (Critical, "and no other voter relays".into()),
+    };
+    let cause = format!(
+        "the link between {} and the leader {leader} fails, {effect}",
+        facts.name
+    );
+    Some(Kind::LinkBroken.of(severity, cause))
 }
 
 fn clocks(facts: &Facts) -> Option<Condition> {
@@ -197,10 +238,20 @@ fn leader(facts: &Facts, past: &Past) -> Option<Condition> {
         _ if facts.leaving => return None,
         // A node that has just started might not know all members yet.
         None if down.is_empty() || past.uptime < GRACE => return None,
-        None => return Some(Kind::VoterDown.of(Warning, format!("voters are missing: {down}"))),
+        None => {
+            let found = Kind::VoterDown.of(Warning, format!("voters are missing: {down}"));
+            return Some(match cluster.forgotten == cluster.down.len() {
+                true => found.advising(
+                    "add a manager in place of each that was forgotten, and start the others",
+                ),
+                false => found,
+            });
+        }
         Some(_) if voters > 0 && alive <= voters / 2 => {
             format!("{alive} of the {voters} managers that vote are alive; missing: {down}")
         }
+        // A manager whose disk hangs cannot even store the vote for its successor.
+        Some(_) if facts.disk.hangs.is_some() => return None,
         Some(_) if cluster.deserted => "this manager led, but no majority answers it".into(),
         Some(why) => {
             // A cluster can run without managers on purpose.
@@ -215,7 +266,13 @@ fn leader(facts: &Facts, past: &Past) -> Option<Condition> {
     };
     let is_sure = past.has_served || past.unsettled >= GRACE;
     let severity = if is_sure { Critical } else { Info };
-    Some(Kind::NoQuorum.of(severity, cause).unready_if(needs_leader))
+    let found = Kind::NoQuorum.of(severity, cause).unready_if(needs_leader);
+    Some(match alive > voters / 2 {
+        true => {
+            found.advising("most voters are alive: check their conditions, and the links to them")
+        }
+        false => found,
+    })
 }
 
 /// Within this time, the members notice that a host has vanished.
@@ -255,6 +312,16 @@ fn seat(facts: &Facts, past: &Past) -> Option<Condition> {
 /// A manager that has just started may be the one that is missing.
 fn few_voters(facts: &Facts, past: &Past) -> Option<Condition> {
     let cluster = &facts.cluster;
+    if cluster.expect <= Some(1)
+        && cluster.voters == 1
+        && cluster.voters_max > 1
+        && !cluster.demoted.is_empty()
+    {
+        let names = cluster.demoted.join(", ");
+        let cause =
+            format!("only one manager votes, so the cluster survives no failure; demoted: {names}");
+        return Some(Kind::FewVoters.of(Warning, cause));
+    }
     let (voters, expect) = (cluster.voters, cluster.expect? as usize);
     // The leader keeps the number of voters odd.
     let wanted = expect.min(cluster.voters_max);

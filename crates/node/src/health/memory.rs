@@ -19,6 +19,9 @@ const STEPS: [Kind; 5] = [
     Kind::WritesStalled,
 ];
 const STEP_MAX: Duration = Duration::from_secs(1);
+const SLOW_SYNC: Duration = Duration::from_secs(1);
+/// An older sync says nothing about the disk.
+const SYNC_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// What a node remembers between two judgements of its health.
 #[derive(Debug)]
@@ -26,6 +29,8 @@ pub(super) struct Memory {
     started: Mono,
     past: Past,
     unsettled_since: Option<Mono>,
+    /// The duration of the latest sync, and when it was first seen.
+    sync: (Duration, Mono),
     /// When each present condition began, and the highest severity that was logged for it.
     present: BTreeMap<String, (Mono, Option<Severity>)>,
 }
@@ -49,6 +54,7 @@ impl Memory {
                 ..Past::default()
             },
             unsettled_since: None,
+            sync: (Duration::ZERO, now),
             present: BTreeMap::new(),
         }
     }
@@ -63,6 +69,7 @@ impl Memory {
             conditions,
             store: facts.replica.as_ref().map(|it| it.store),
             cluster_version: facts.replica.as_ref().map(|it| it.version),
+            backup_age: facts.backup_age,
         };
         self.past.has_served |= health.ready && !facts.is_unsettled();
         (health, changes)
@@ -73,6 +80,14 @@ impl Memory {
         past.uptime = now.saturating_sub(self.started);
         if facts.log.is_faulty() || facts.disk.hangs.is_some() {
             (past.has_served, past.is_new) = (false, false);
+        }
+
+        if facts.last_sync != self.sync.0 {
+            self.sync = (facts.last_sync, now);
+            past.slow_syncs += 1;
+        }
+        if facts.last_sync < SLOW_SYNC || now > self.sync.1 + SYNC_AGE_MAX {
+            past.slow_syncs = 0;
         }
 
         // The log reports a lag only after a while. That time counts towards the grace.

@@ -10,21 +10,30 @@
 //! restarted voter is ready, the next voter may be stopped.*
 //!
 //! [`Handle::health`](crate::Handle::health) waits neither for the disk nor for the network.
-//! [`Handle::cluster_health`](crate::Handle::cluster_health) also asks the voters.
+//! [`Handle::cluster_health`](crate::Handle::cluster_health) also asks the voters, and the leader
+//! adds what its patrol has found at the other members.
 
 mod condition;
+mod duty;
 mod facts;
+mod failures;
 mod gather;
 mod judge;
 mod memory;
 mod monitor;
+mod patrol;
+mod pulse;
 mod survey;
 #[cfg(test)]
 mod tests;
+mod visits;
 mod watch;
 
 pub use condition::{CONDITIONS, Condition, Health, Severity, StoreUse};
+#[doc(hidden)]
+pub use duty::{Duty, Task};
 pub(crate) use judge::is_nearly_full;
 pub(crate) use monitor::Monitor;
 pub(crate) use survey::HealthService;
+pub(crate) use visits::{patrol, ring};
 pub(crate) use watch::watch;

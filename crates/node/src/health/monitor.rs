@@ -1,14 +1,16 @@
 //! Monitor: the state of the health model that all handles of a node share.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
 use dui_core::{LeaderNews, Mono};
+use tokio::sync::watch;
 
-use super::condition::{Health, Severity};
+use super::condition::{Condition, Health, Severity};
 use super::facts::Facts;
+use super::failures::Failures;
 use super::memory::{Change, Memory};
+use super::patrol::Patrol;
 use crate::clock;
 use crate::entries::Progress;
 use crate::limits::peer_port::PeerPort;
@@ -21,6 +23,8 @@ pub(crate) struct Monitor {
     pub(super) had_log: bool,
     pub(super) shared_writer: Progress,
     pub(super) peer_port: Arc<PeerPort>,
+    /// The conditions at the last periodic judgement.
+    pub(super) latest: watch::Sender<Vec<Condition>>,
     memory: Mutex<Memory>,
     notes: Mutex<Notes>,
 }
@@ -30,8 +34,11 @@ pub(crate) struct Monitor {
 pub(super) struct Notes {
     pub(super) draining: bool,
     pub(super) certificate_expiry: Option<SystemTime>,
-    pub(super) file_problems: BTreeMap<usize, String>,
-    pub(super) not_renewed: Option<String>,
+    /// The same for a certificate of the cluster's own authority.
+    pub(super) issued_expiry: Option<SystemTime>,
+    pub(super) failures: Failures,
+    pub(super) last_backup: Option<SystemTime>,
+    pub(super) patrol: Patrol,
     pub(super) lagging: Vec<String>,
     pub(super) pressure: Pressure,
     pub(super) zone: Option<(Severity, String)>,
@@ -57,6 +64,7 @@ impl Monitor {
             shared_writer,
             peer_port,
             memory: Mutex::new(Memory::new(clock::mono(), !had_log && !expects)),
+            latest: watch::Sender::default(),
             notes: Mutex::default(),
         }
     }

@@ -25,7 +25,9 @@ use crate::managers::LeaderStatus;
 use crate::rpc::{Caller, Service};
 
 /// The request: an empty protobuf message in field 41. An older node refuses it.
-const REQUEST: [u8; 3] = [0xca, 0x02, 0x00];
+pub(super) const REQUEST: [u8; 3] = [0xca, 0x02, 0x00];
+/// Asks the leader for a visit: the same in field 48. Only an echo carries it.
+pub(super) const RING: [u8; 3] = [0x82, 0x03, 0x00];
 const SURVEY_MAX: Duration = Duration::from_millis(1_500);
 /// How long [`Handle::checked_leader`] waits for the leader, and how long the answer counts.
 const CHECK_MAX: Duration = Duration::from_millis(200);
@@ -33,7 +35,7 @@ const CHECK_AGAIN: Duration = Duration::from_secs(2);
 /// How many managers a node asks if it does not know the voters.
 const MANAGERS_MAX: usize = 7;
 /// Conditions that many nodes report alike. One report is enough.
-const COMMON: [Kind; 10] = [
+pub(super) const COMMON: [Kind; 10] = [
     Kind::TwoClusters,
     Kind::FewVoters,
     Kind::NoLeader,
@@ -48,20 +50,26 @@ const COMMON: [Kind; 10] = [
 
 /// The answer, as JSON.
 #[derive(Serialize, Deserialize)]
-struct Report {
+pub(super) struct Report {
     leads: bool,
-    health: Health,
+    pub(super) health: Health,
     /// Only from the leader: see [`Handle::matched`]. An older release omits it.
     #[serde(default)]
     matched: Vec<(u128, u64)>,
     /// The whole causes, which name clients. An older node would show those in `health` to anybody.
     #[serde(default)]
     causes: Vec<String>,
+    /// Only from the leader: what its patrol has found.
+    #[serde(default)]
+    findings: Vec<Condition>,
+    /// Its wall clock. An older release omits it.
+    #[serde(default)]
+    pub(super) wall_ms: Option<u64>,
 }
 
 impl Handle {
-    /// The same as [`Handle::health`], with the conditions of the voters added. So every node can
-    /// tell why consistent writes fail. Waits at most 1.5 s for the voters.
+    /// The same as [`Handle::health`], with the conditions of the voters, and the problems that the
+    /// leader knows of other members. Waits at most 1.5 s for the voters.
     ///
     /// # Errors
     /// [`HandleError::Stopped`].
@@ -92,6 +100,8 @@ impl Handle {
             self.note_report(news, member, report);
         }
         let mut health = self.health().await?;
+        let (mut findings, mut is_led) = (self.findings(), self.is_leading().await?);
+        let mut fresh = vec![own_name.to_string()];
         for (answer, member) in answers {
             match answer {
                 Ok(Some(mut report)) => {
@@ -99,6 +109,9 @@ impl Handle {
                     conditions
                         .zip(report.causes)
                         .for_each(|(it, cause)| it.cause = cause);
+                    is_led |= report.leads;
+                    findings.extend(report.findings);
+                    fresh.push(member.name.to_string());
                     merge(&mut health, report.health);
                 }
                 Err(why) if news.is_some() => health.conditions.push(Condition {
@@ -108,6 +121,11 @@ impl Handle {
                 _ => {}
             }
         }
+        findings.retain(|it| {
+            !fresh.contains(&it.node)
+                || it.is_any(&[Kind::LinkBroken, Kind::LinkNarrow, Kind::ClocksApart])
+        });
+        add_findings(&mut health, findings, is_led);
         // A cluster of embedded nodes needs no API. But some clients of this node need it.
         for condition in &mut health.conditions {
             if condition.is_any(&[Kind::LeaderWithoutApi])
@@ -119,6 +137,24 @@ impl Handle {
         }
         health.conditions.sort_by_key(|it| Reverse(it.severity));
         Ok(health)
+    }
+
+    /// What [`Handle::cluster_health`] would find, without a request. Only the leader knows that,
+    /// and a node without a leader knows enough.
+    #[doc(hidden)]
+    pub async fn known_cluster_health(&self) -> Result<Option<Health>, HandleError> {
+        let (mut health, leads) = (self.health().await?, self.is_leading().await?);
+        add_findings(&mut health, self.findings(), leads);
+        Ok((leads || self.leader().await?.leader.is_none()).then_some(health))
+    }
+
+    async fn is_leading(&self) -> Result<bool, HandleError> {
+        let is_led = self.leader().await?.leader.is_some();
+        Ok(is_led && self.group().is_some_and(|group| group.status.leads))
+    }
+
+    fn findings(&self) -> Vec<Condition> {
+        self.monitor.notes().patrol.findings().cloned().collect()
     }
 
     /// The same as [`Handle::leader`]. But a node that does not follow the managers' log first
@@ -213,6 +249,13 @@ impl Handle {
     /// Asks another node. The result is `Ok(None)` if that node is too old to report.
     async fn report_of(&self, id: NodeId, limit: Duration) -> Result<Option<Report>, String> {
         let rpc = self.rpc.as_ref().ok_or("this node only diagnoses")?;
+        if let via @ Some(_) = self.service.ways.via(id) {
+            let answer = tokio::time::timeout(limit, rpc.echo(id, via, &REQUEST)).await;
+            return Ok(serde_json::from_slice(
+                &answer.ok().flatten().ok_or("the relay fails too")?,
+            )
+            .ok());
+        }
         let answer = rpc.call(id, Lane::Program, REQUEST.into(), limit).await;
         Ok(serde_json::from_slice(&answer.map_err(|why| why.0)?).ok())
     }
@@ -243,9 +286,32 @@ fn unreachable(voter: &Member, leads: bool, why: &str) -> Condition {
     Kind::VoterUnreachable.of(severity, cause)
 }
 
+/// `is_led` says whether a leader with a majority has just answered.
+fn add_findings(health: &mut Health, findings: Vec<Condition>, is_led: bool) {
+    for mut it in std::mem::take(&mut health.conditions)
+        .into_iter()
+        .chain(findings)
+    {
+        // A node that is cut off must not send the operator to `recover --quorum`.
+        if is_led && it.is_any(&[Kind::NoQuorum]) {
+            let cause = "the cluster has a leader, but this node does not follow it";
+            let found = Kind::NotFollowing
+                .of(it.severity, cause)
+                .advising("check this node's links to the managers");
+            (it.name, it.cause, it.remedy) = (found.name, found.cause, found.remedy);
+        }
+        let is_common = it.is_any(&[Kind::SharedFull, Kind::TwoClusters]);
+        let is_same = |old: &Condition| old.name == it.name && (is_common || old.node == it.node);
+        if it.is_any(&[Kind::VoterUnreachable]) || !health.conditions.iter().any(is_same) {
+            health.conditions.push(it);
+        }
+    }
+}
+
 fn merge(own: &mut Health, other: Health) {
     own.store = own.store.or(other.store);
     own.cluster_version = own.cluster_version.or(other.cluster_version);
+    own.backup_age = own.backup_age.into_iter().chain(other.backup_age).min();
     for new in other.conditions {
         let covers = |it: &Condition| it.name == new.name && it.severity >= new.severity;
         if !(new.is_any(&COMMON) && own.conditions.iter().any(covers)) {
@@ -266,14 +332,17 @@ impl<S: Service> Service for HealthService<S> {
         from: Caller,
         request: Bytes,
     ) -> Pin<Box<dyn Future<Output = Option<Vec<u8>>> + Send>> {
+        if request[..] == RING {
+            self.node.monitor.notes().patrol.handle_ring(from.id);
+            return Box::pin(async { Some(Vec::new()) });
+        }
         if request[..] != REQUEST {
             return self.rest.answer(from, request);
         }
         let node = self.node.clone();
         Box::pin(async move {
             let health = node.health().await.ok()?;
-            let is_led = node.leader().await.ok()?.leader.is_some();
-            let leads = is_led && node.group().is_some_and(|group| group.status.leads);
+            let leads = node.is_leading().await.ok()?;
             let matched = node.matched_here();
             serde_json::to_vec(&Report {
                 leads,
@@ -284,6 +353,8 @@ impl<S: Service> Service for HealthService<S> {
                     .collect(),
                 health: health.anonymous(),
                 matched,
+                findings: node.findings(),
+                wall_ms: Some(clock::wall_ms()),
             })
             .ok()
         })

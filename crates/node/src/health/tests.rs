@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::condition::{CONDITIONS, StoreUse};
+use super::condition::{CONDITIONS, Kind, StoreUse};
 use super::facts::{Facts, Log, Replica, Seat};
 use super::memory::{Change, Memory};
 
@@ -36,6 +36,15 @@ impl Patient {
         ann.facts.log = Log::Fit;
         assert_eq!(ann.after(60), "ready");
         ann
+    }
+
+    fn fail(&mut self, kind: Kind) {
+        self.facts.failures.insert(kind, vec!["why".into()]);
+    }
+
+    fn remedies(&mut self) -> String {
+        let (health, _) = self.memory.assess(self.now, &self.facts);
+        health.conditions.into_iter().map(|it| it.remedy).collect()
     }
 
     fn replica(&mut self) -> &mut Replica {
@@ -207,16 +216,12 @@ fn what_all_nodes_can_have_at_once_leaves_them_ready() {
     check("peer_port_full", |it| {
         (it.facts.peer_port.busy, it.facts.peer_port.total) = (21, 32)
     });
-    check("not_renewed", |it| {
-        it.facts.not_renewed = Some("no answer".into())
-    });
+    check("not_renewed", |it| it.fail(Kind::NotRenewed));
     check("zone_holds_quorum", |it| {
         it.facts.zone = Some((super::Severity::Warning, "a".into()))
     });
     check("tokens_lag", |it| it.facts.lagging.push("bo".into()));
-    check("file_not_in_use", |it| {
-        it.facts.file_problems.push("wrong".into())
-    });
+    check("file_not_in_use", |it| it.fail(Kind::FileNotInUse));
     check("nospace", |it| it.replica().alarm = true);
     check("store_nearly_full", |it| it.replica().store.bytes = 81);
     check("snapshot_failing", |it| {
@@ -291,4 +296,37 @@ fn a_manager_is_not_ready_beside_the_voter_that_it_replaces() {
     assert_eq!(ann.after(0), "ready");
     ann.facts.cluster.down.push("bo".into());
     assert_eq!(ann.after(0), "unready joining");
+}
+
+#[test]
+fn no_remedy_is_harmful_or_impossible() {
+    let mut ann = Patient::ready_voter();
+    ann.facts.cluster.down.push("bo".into());
+    ann.fail(Kind::NotRenewed);
+    assert!(
+        ["dui forget", "dui invite"]
+            .iter()
+            .all(|it| ann.remedies().contains(it))
+    );
+    ann.facts.cluster.forgotten = 1;
+    assert!(!ann.remedies().contains("dui forget"));
+    (ann.facts.cluster.leaderless, ann.facts.cluster.deserted) = (Some("why".into()), true);
+    assert_eq!(ann.after(9), "unready no_quorum not_renewed");
+    assert!(
+        !["recover", "dui invite"]
+            .iter()
+            .any(|it| ann.remedies().contains(it))
+    );
+    ann.facts.disk.hangs = Some(ann.now);
+    assert_eq!(ann.after(1), "unready disk_hangs not_renewed");
+}
+
+#[test]
+fn only_recent_slow_syncs_in_a_row_are_a_condition() {
+    let mut ann = Patient::ready_voter();
+    for ms in [2_001, 2_002, 3, 2_004, 2_004, 2_005, 2_006] {
+        assert_eq!(ann.after(1), "ready");
+        ann.facts.last_sync = Duration::from_millis(ms);
+    }
+    assert_eq!([ann.after(1), ann.after(31)], ["ready disk_slow", "ready"]);
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::condition::Kind;
+use super::pulse::is_starved;
 use crate::clock;
 use crate::event_loop::core_handle::HandleError;
 use crate::handle::Handle;
@@ -39,6 +40,14 @@ async fn judge(handle: &Handle) -> Result<(), HandleError> {
         let pressure = Pressure::of(handle, suspect).await;
         handle.monitor.notes().pressure = pressure;
         let health = handle.health().await?;
+        handle
+            .monitor
+            .latest
+            .send_replace(health.conditions.clone());
+        handle
+            .managers
+            .group()
+            .inspect(|it| it.set_starved(is_starved()));
         let is_denied = handle.monitor.notes().denial.is_some();
         if is_denied || health.conditions.iter().any(|it| it.is_any(&blind)) {
             handle.ask_leader(INTERVAL).await?;

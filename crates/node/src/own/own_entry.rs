@@ -12,6 +12,7 @@ use tokio::time::sleep;
 
 use crate::event_loop::core_handle::HandleError;
 use crate::handle::Handle;
+use crate::health::Duty;
 use crate::shared::{SharedWrite, WriteFailure};
 
 const LIFE: Duration = Duration::from_secs(24 * 3_600);
@@ -41,6 +42,7 @@ pub(crate) struct Kind {
 /// A shared entry in which this node publishes one kind of data about itself, such as its tags.
 pub(crate) struct OwnEntry<'a> {
     handle: &'a Handle,
+    duty: Duty,
     kind: &'static Kind,
     key: EntryKey,
     renew_below: Duration,
@@ -68,11 +70,16 @@ impl Present {
 
 impl<'a> OwnEntry<'a> {
     /// Creates the accessor for this node's entry of the given kind.
-    pub(crate) async fn of(handle: &'a Handle, kind: &'static Kind) -> Result<Self, HandleError> {
+    pub(crate) async fn of(
+        handle: &'a Handle,
+        duty: Duty,
+        kind: &'static Kind,
+    ) -> Result<Self, HandleError> {
         let id = handle.this().await?.member.id;
         let key = EntryKey::new(&kind.key_of(id)).expect("prefix and id are a key");
         Ok(Self {
             handle,
+            duty,
             kind,
             key,
             renew_below: renew_below(id),
@@ -117,9 +124,13 @@ impl<'a> OwnEntry<'a> {
             let done = self.handle.write(vec![write.clone()], Acks::Here, RETRY);
             let done = done.await?;
             let error = match done.first() {
-                Some(Err(WriteFailure::Unknown)) | Some(Ok(_)) | None => return Ok(()),
+                Some(Err(WriteFailure::Unknown)) | Some(Ok(_)) | None => {
+                    self.duty.rest();
+                    return Ok(());
+                }
                 Some(Err(error)) => error,
             };
+            self.duty.report(&Err::<(), _>(error));
             if !told {
                 tracing::warn!(
                     target: "dui", event = self.kind.not_stored, %error, remedy = self.kind.remedy,

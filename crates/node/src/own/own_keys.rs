@@ -26,6 +26,7 @@ use tokio::time::sleep;
 
 use crate::event_loop::core_handle::HandleError;
 use crate::handle::Handle;
+use crate::health::Duty;
 use crate::own::own_entry::{Kind, LOOK_EVERY, OwnEntry};
 
 const KEYS: Kind = Kind {
@@ -153,15 +154,8 @@ impl Handle {
 
 /// Publishes the fingerprints of this node's cluster keys when they are needed, and keeps them up
 /// to date. Runs until the node stops.
-pub(crate) async fn keep(handle: Handle) {
-    tokio::select! {
-        () = handle.core.stopped() => {}
-        _ = tend(&handle) => {}
-    }
-}
-
-async fn tend(handle: &Handle) -> Result<(), HandleError> {
-    let entry = OwnEntry::of(handle, &KEYS).await?;
+pub(crate) async fn keep(handle: Handle, duty: Duty) -> Result<(), HandleError> {
+    let entry = OwnEntry::of(&handle, duty, &KEYS).await?;
     let mut keys = handle.security.follow_keys();
     let mut have_changed = false;
     loop {

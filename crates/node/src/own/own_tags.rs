@@ -10,6 +10,7 @@ use tokio::time::sleep;
 
 use crate::event_loop::core_handle::HandleError;
 use crate::handle::Handle;
+use crate::health::Duty;
 use crate::own::own_entry::{Kind, LOOK_EVERY, OwnEntry};
 use crate::own::tags::{Tags, parse};
 
@@ -36,22 +37,15 @@ impl Handle {
 
 /// Publishes this node's tags in a shared entry, and keeps the entry up to date. Runs until the
 /// node stops.
-pub(crate) async fn keep(handle: Handle, tags: Tags) {
-    tokio::select! {
-        () = handle.core.stopped() => {}
-        _ = tend(&handle, tags) => {}
-    }
-}
-
-async fn tend(handle: &Handle, tags: Tags) -> Result<(), HandleError> {
-    let entry = OwnEntry::of(handle, &TAGS).await?;
+pub(crate) async fn keep(handle: Handle, duty: Duty, tags: Tags) -> Result<(), HandleError> {
+    let entry = OwnEntry::of(&handle, duty, &TAGS).await?;
     if tags.is_empty() {
         // This node has no tags now. If an entry with tags exists, this node wrote it before a
         // restart. Delete the entry.
         if entry.read().await?.is_some() {
             entry.delete().await?;
         }
-        return Ok(());
+        return std::future::pending().await;
     }
     let mut value = serde_json::to_vec(&tags).expect("texts are JSON");
     entry.put(value.clone()).await?;

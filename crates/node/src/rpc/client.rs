@@ -25,10 +25,10 @@ use crate::streams::{Sealing, Tunnel, Unsecured, connect, hear, say};
 
 /// Sends requests to other nodes. Clones are cheap.
 #[derive(Clone, Debug)]
-pub(crate) struct RpcClient(Arc<Shared>);
+pub(crate) struct RpcClient(pub(super) Arc<Shared>);
 
 #[derive(Debug)]
-struct Shared {
+pub(super) struct Shared {
     cluster: ClusterName,
     prover: Prover,
     budget: Budget,
@@ -111,6 +111,7 @@ impl RpcClient {
         kind: Kind,
         purpose: Purpose,
         to: NodeId,
+        via: Option<NodeId>,
     ) -> Result<Tunnel, Unreached> {
         let shared = self.0.clone();
         let ends = shared.ends(to).await?;
@@ -119,7 +120,7 @@ impl RpcClient {
             socket,
             sealing,
             shown,
-        } = shared.greet((kind, purpose), to, ends, true).await?;
+        } = shared.greet((kind, purpose), (to, via), ends, true).await?;
         let key = sealing.key();
         let (tunnel, dropped) = Tunnel::new(to, shown.is_manager(), socket, sealing);
         tokio::spawn(async move {
@@ -190,7 +191,7 @@ impl RpcClient {
 
 impl Shared {
     /// The addresses of this node and of the other node.
-    async fn ends(&self, to: NodeId) -> Result<(SocketAddr, SocketAddr), Unreached> {
+    pub(super) async fn ends(&self, to: NodeId) -> Result<(SocketAddr, SocketAddr), Unreached> {
         let known = self.prover.core.ask(move |peer, _| peer.member(to)).await;
         let member = known.map_err(|stopped| Unreached(stopped.to_string()))?;
         let member = member.ok_or_else(|| Unreached(format!("{to} is not a member")))?;
@@ -210,7 +211,7 @@ impl Shared {
             sealing,
             shown,
         } = self
-            .greet((Kind::Rpc, Purpose::Untold), to, ends, to_manager)
+            .greet((Kind::Rpc, Purpose::Untold), (to, None), ends, to_manager)
             .await?;
         let (key, prover) = (sealing.key(), self.prover.clone());
         let key_removed = async move {
@@ -232,7 +233,7 @@ impl Shared {
     async fn greet(
         &self,
         (kind, purpose): (Kind, Purpose),
-        to: NodeId,
+        (to, via): (NodeId, Option<NodeId>),
         ends: (SocketAddr, SocketAddr),
         to_manager: bool,
     ) -> Result<Greeted, Unreached> {
@@ -240,12 +241,12 @@ impl Shared {
         let failed = |what: &str| Unreached(format!("{to} at {address}: {what}"));
         let needed = to_manager && prover.demands();
         let wants_proof = needed || (to_manager && self.has_signed(to).await);
-        let (socket, mut sealing) = self.open(to, ends).await?;
+        let (socket, mut sealing) = self.open(to, via, ends).await?;
         let hello = Hello {
             proof: prover.prove(&sealing, Side::Caller),
             wants_proof,
             purpose: purpose.into(),
-            ..Hello::new(&self.cluster, prover.me, to)
+            ..self.hello(to)
         };
         let said = say(&socket, &mut sealing, hello.frame(kind)).await;
         said.map_err(|error| failed(&format!("it closed the connection: {error}")))?;
@@ -277,19 +278,55 @@ impl Shared {
         has_keys && core.ask(move |peer, _| peer.is_proven_manager(id)).await == Ok(true)
     }
 
-    /// Opens an encrypted stream.
-    async fn open(
+    pub(super) fn hello(&self, to: NodeId) -> Hello {
+        Hello::new(&self.cluster, self.prover.me, to)
+    }
+
+    /// Opens an encrypted stream, directly or through the [relay](super::relay) `via`.
+    pub(super) async fn open(
+        &self,
+        to: NodeId,
+        via: Option<NodeId>,
+        ends: (SocketAddr, SocketAddr),
+    ) -> Result<(TcpStream, Sealing), Unreached> {
+        let Some(via) = via else {
+            return self.dial(to, ends).await;
+        };
+        let (socket, mut sealing) = self.dial(via, self.ends(via).await?).await?;
+        let hello = Hello {
+            body: to.to_bytes().into(),
+            ..self.hello(via)
+        };
+        let is_said = say(&socket, &mut sealing, hello.frame(Kind::Relay))
+            .await
+            .is_ok();
+        if !is_said || hear(&socket, &mut sealing).await.is_none() {
+            return Err(Unreached(format!("{via} does not relay to {to}")));
+        }
+        self.secure(socket, to, ends.1).await
+    }
+
+    async fn dial(
         &self,
         to: NodeId,
         (source, address): (SocketAddr, SocketAddr),
     ) -> Result<(TcpStream, Sealing), Unreached> {
-        let mut socket = connect(source.into(), address).await.map_err(|how| {
+        let socket = connect(source.into(), address).await.map_err(|how| {
             let what = match how {
                 EndOfStream::Refused => "no node listens there",
                 _ => "it cannot be reached",
             };
             Unreached(format!("{to} at {address}: {what}"))
         })?;
+        self.secure(socket, to, address).await
+    }
+
+    async fn secure(
+        &self,
+        mut socket: TcpStream,
+        to: NodeId,
+        address: SocketAddr,
+    ) -> Result<(TcpStream, Sealing), Unreached> {
         let sealing = self.prover.security.open(&mut socket, address).await;
         let sealing = sealing.map_err(|why| match why {
             Unsecured::Refused(refusal, _) => Unreached(refusal.to_string()),

@@ -21,8 +21,10 @@
 mod assembly;
 mod client;
 mod connection;
+mod echo;
 mod original;
 mod proof;
+mod relay;
 mod server;
 mod silence;
 mod tunnels;
@@ -35,6 +37,7 @@ use prost::Message;
 use crate::limits::peer_port::Purpose;
 
 pub(crate) use client::RpcClient;
+pub(crate) use echo::LinkFault;
 pub(crate) use original::runs_at;
 pub(crate) use proof::Prover;
 pub(crate) use server::{Caller, RpcServer, Service, is_hello};
@@ -75,6 +78,10 @@ pub(crate) enum Kind {
     Tunnel = 2,
     /// The connection is a tunnel that carries the forwarded requests of clients.
     Link = 3,
+    /// The hello has the only request, and one frame answers it. See [`echo`].
+    Echo = 4,
+    /// All later bytes are those of a stream to another node. See [`relay`].
+    Relay = 5,
 }
 
 /// The contents of the first frame of a connection.
@@ -95,6 +102,11 @@ struct Hello {
     /// Why the caller opens a link.
     #[prost(enumeration = "Purpose", tag = "6")]
     purpose: i32,
+    /// The request of an echo, or the id of the node to which a relay leads.
+    #[prost(bytes = "vec", tag = "7")]
+    body: Vec<u8>,
+    #[prost(bytes = "vec", tag = "8")]
+    padding: Vec<u8>,
 }
 
 impl Hello {
@@ -118,7 +130,7 @@ fn caller(frame: &[u8], cluster: &ClusterName, me: NodeId) -> Option<(Kind, Node
     let [MARK, kind, body @ ..] = frame else {
         return None;
     };
-    let mut kinds = [Kind::Rpc, Kind::Tunnel, Kind::Link].into_iter();
+    let mut kinds = [Kind::Rpc, Kind::Tunnel, Kind::Link, Kind::Echo, Kind::Relay].into_iter();
     let kind = kinds.find(|known| *known as u8 == *kind)?;
     let hello = Hello::decode(body).ok()?;
     let meant = hello.cluster == cluster.as_str() && NodeId::from_slice(&hello.to) == Some(me);

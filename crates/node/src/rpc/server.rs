@@ -15,8 +15,11 @@ use tokio::time::{timeout, timeout_at};
 
 use super::assembly::Assembly;
 use super::proof::{Prover, Shown};
+use super::relay::Relay;
 use super::tunnels::Tunnels;
-use super::{Kind, LINK_REFUSED, MARK, OPEN_MAX, QUEUE_FRAMES_MAX, UNCOUNTED_BYTES, caller, parts};
+use super::{
+    Kind, LINK_REFUSED, MARK, OPEN_MAX, QUEUE_FRAMES_MAX, UNCOUNTED_BYTES, caller, echo, parts,
+};
 use crate::limits::admission::Admitted;
 use crate::limits::budget::{Account, Budget};
 use crate::limits::descriptors::Descriptors;
@@ -59,6 +62,7 @@ pub(crate) struct RpcServer {
     /// The memory budget for requests and their responses.
     budget: Budget,
     port: Arc<PeerPort>,
+    relay: Relay,
 }
 
 impl RpcServer {
@@ -71,6 +75,7 @@ impl RpcServer {
             links: Arc::default(),
             budget,
             port: PeerPort::new(Descriptors::of_process().peers).into(),
+            relay: Relay::new(),
         }
     }
 
@@ -138,6 +143,16 @@ impl RpcServer {
                         .answer((from, address, shown), socket, sealing, idle)
                         .await;
                 }
+                Kind::Echo => {
+                    let answer = self.answer_once(from, address, &hello.body).await;
+                    return echo::answer(socket, sealing, &hello, answer).await;
+                }
+                Kind::Relay => {
+                    self.relay
+                        .carry(&prover.core, socket, sealing, &hello.body)
+                        .await;
+                    return;
+                }
                 Kind::Link => &self.links,
                 Kind::Tunnel => &self.tunnels,
             };
@@ -161,6 +176,23 @@ impl RpcServer {
             () = prover.outdated(shown, false) => {}
             () = admitted.evicted() => {}
         }
+    }
+
+    /// An echo has no proof, so its request has the rights of a worker.
+    async fn answer_once(
+        &self,
+        id: NodeId,
+        address: SocketAddr,
+        request: &[u8],
+    ) -> Option<Vec<u8>> {
+        let service = self.service.get().filter(|_| !request.is_empty())?;
+        let from = Caller {
+            id,
+            address,
+            may_manage: false,
+        };
+        let answering = service.answer(from, Bytes::copy_from_slice(request));
+        timeout(echo::ANSWER_MAX, answering).await.ok()?
     }
 
     /// Whether a node without a proof counts as a manager. That only gives it room at the port.

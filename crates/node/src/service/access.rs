@@ -152,10 +152,12 @@ impl Service {
     }
 
     async fn stand_sentry(self, waiters: watch::Sender<()>) {
-        while timeout(self.patience(), self.node().core.stopped())
-            .await
-            .is_err()
-        {
+        let mut detours = self.state().ways.changes();
+        loop {
+            tokio::select! {
+                () = self.node().core.stopped() => return,
+                _ = timeout(self.patience(), detours.changed()) => {}
+            }
             let is_over = |_: &mut _| self.patience().is_zero() || waiters.receiver_count() == 1;
             if lock(&self.state().sentry).take_if(is_over).is_some() {
                 return waiters.send_replace(());

@@ -51,6 +51,7 @@ pub use error::Error;
 pub use error::Limit;
 pub use forward::method::Method;
 pub use forward::older::{Client, Items, OlderLeader};
+pub(crate) use forward::scout::find_ways;
 pub(crate) use forward::serve::serve;
 pub use keeper::Lease;
 pub use leases::{LeaseId, LeaseList, LeaseQuery, LeaseState, RENEWALS_MAX, Renewed};

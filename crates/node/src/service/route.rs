@@ -37,6 +37,13 @@ pub(super) const PAUSE_MAX: Duration = Duration::from_millis(20);
 const ELECTION_MAX: Duration = Duration::from_millis(100);
 /// If a long request fails after more than this time, the search for a leader begins anew.
 const WAIT_MIN: Duration = Duration::from_secs(1);
+/// Only with these can a client say that an old answer will do.
+const STALE_READS: [Method; 4] = [
+    Method::Range,
+    Method::Txn,
+    Method::ConsulRead,
+    Method::ConsulTxn,
+];
 
 /// A request with one answer.
 pub(super) trait Call: Clone + Send + Sync {
@@ -133,6 +140,10 @@ impl Service {
                         },
                         () = self.expiry(began, &is_arriving), if sent.is_none() => Error::TimedOut,
                     };
+                    if let (Some(voter), Needs::Copy, Error::NotLeader) = (node, needs, &error) {
+                        // It has no copy now.
+                        self.state().sources.avoid(voter, WAIT_MIN);
+                    }
                     if sent.is_some_and(|sent| sent.elapsed() > WAIT_MIN) {
                         tries.until = Instant::now() + search;
                     }
@@ -205,6 +216,14 @@ impl Service {
         if is_here && needs == Needs::Copy {
             return Ok(None);
         }
+        if needs == Needs::Copy
+            && STALE_READS.contains(&method)
+            && !self.is_forwarded
+            && (self.replica().place().is_none() || self.patience().is_zero())
+            && let Some(found) = self.any_copy(method, until).boxed().await
+        {
+            return Ok(Some(found));
+        }
         let node = match self.leader(until).await? {
             Place::There(node) if !is_here => node,
             _ => return Ok(None),
@@ -220,6 +239,33 @@ impl Service {
             self.check_older(method)?;
         }
         Ok(Some((node, path)))
+    }
+
+    /// A link to any voter, unless an election brings a leader soon.
+    async fn any_copy(&self, method: Method, until: Instant) -> Option<(NodeId, Path)> {
+        let (state, wait) = (
+            self.state(),
+            self.patience().min((until - Instant::now()) / 2),
+        );
+        if !wait.is_zero() && self.consistent.leader(wait).await.is_ok() {
+            return None;
+        }
+        let mut voters = self.node().other_voters(None).await;
+        while let Some(voter) = state
+            .sources
+            .choose(voters.clone())
+            .or(voters.last().copied())
+        {
+            match timeout_at(until, state.links.reach(voter, method))
+                .await
+                .ok()?
+            {
+                Ok(path @ Path::Link(_)) => return Some((voter, path)),
+                _ => state.sources.avoid(voter, TIME_MAX),
+            }
+            voters.retain(|it| *it != voter);
+        }
+        None
     }
 
     pub(super) async fn leader(&self, until: Instant) -> Result<Place, Error> {

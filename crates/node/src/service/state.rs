@@ -7,6 +7,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, watch};
 
 use super::forward::links::Links;
+use super::forward::ways::Ways;
 use super::gathering::Gatherings;
 use super::lock::order::Orders;
 use super::rights::passwords::Passwords;
@@ -35,6 +36,7 @@ pub(crate) struct State {
     pub(super) gatherings: Gatherings,
     pub(super) orders: Orders,
     pub(super) links: Links,
+    pub(crate) ways: Arc<Ways>,
     pub(super) rules: Rules,
     pub(super) spread: Spread,
     pub(super) passwords: Passwords,
@@ -49,6 +51,7 @@ impl State {
     /// Call this on the runtime of the node.
     pub(crate) fn new(managers: &Arc<ManagersState>, rpc: Option<RpcClient>) -> Arc<Self> {
         let (copied, changed) = (managers.clone(), managers.clone());
+        let ways = Arc::<Ways>::default();
         Arc::new(Self {
             feeds: Feeds::of(
                 move || copied.copy(),
@@ -61,7 +64,8 @@ impl State {
             openings: Semaphore::new(OPENINGS_MAX),
             gatherings: Gatherings::default(),
             orders: Orders::default(),
-            links: Links::new(managers.replica.clone(), rpc),
+            links: Links::new(managers.replica.clone(), rpc, ways.clone()),
+            ways,
             rules: Rules::default(),
             spread: Spread::default(),
             passwords: Passwords::new(),

@@ -56,6 +56,14 @@ pub(crate) async fn connect(source: HostIp, to: SocketAddr) -> Result<TcpStream,
     }
 }
 
+/// Makes a stream fail if the other host has confirmed no sent byte for this long.
+pub(crate) fn give_up_after(socket: &TcpStream, time: Duration) {
+    #[cfg(target_os = "linux")]
+    let _ = socket2::SockRef::from(socket).set_tcp_user_timeout(Some(time));
+    #[cfg(not(target_os = "linux"))]
+    let _ = (socket, time);
+}
+
 /// Resets a stream for which the port has no room or no time. An orderly close would tell the caller
 /// of a link that this node is too old for links.
 pub(crate) fn turn_away(socket: TcpStream) {

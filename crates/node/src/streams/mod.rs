@@ -30,7 +30,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::host::host_ip::{HostIp, without_zone};
 use crate::rpc::{RpcServer, is_hello};
 use connection::NoFrame;
-pub(crate) use connection::{carry, connect, hear, say, turn_away};
+pub(crate) use connection::{carry, connect, give_up_after, hear, say, turn_away};
 pub(crate) use event::StreamEvent;
 use frame::FRAME_BYTES_MAX;
 use rate::Rates;

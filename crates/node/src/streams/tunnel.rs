@@ -7,12 +7,14 @@
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use dui_core::NodeId;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 
+use super::connection::give_up_after;
 use super::frame::{FRAME_BYTES_MAX, Incoming, Outgoing, ReadAhead, Step};
 use super::secure::Sealing;
 
@@ -73,6 +75,11 @@ impl Tunnel {
     /// node in a cluster without that key.
     pub fn peer_is_manager(&self) -> bool {
         self.peer_is_manager
+    }
+
+    /// See [`give_up_after`].
+    pub(crate) fn give_up_after(&self, time: Duration) {
+        give_up_after(&self.socket, time);
     }
 
     /// Waits for the next frame. Returns `false` if the other side has closed the

@@ -9,7 +9,8 @@ use std::time::Duration;
 use dui_kv::consul::Session;
 use dui_node::consistent::Place;
 use dui_node::core::NodeId;
-use dui_node::service::Service;
+use dui_node::health::Duty;
+use dui_node::service::{Error, Service};
 use dui_services::catalog::{Catalog, Node, Presence, Status};
 use futures_util::{StreamExt, stream};
 use tokio::time::{Instant, sleep};
@@ -31,17 +32,18 @@ const CHECK_FAILED: Trouble = ("a check has failed", Duration::from_secs(1));
 const CHECK_GONE: Trouble = ("a check was removed", Duration::from_secs(5));
 
 /// Never returns.
-pub async fn reap(app: &App) {
+pub async fn reap(app: App, duty: Duty) {
     let (consistent, service) = (app.handle().consistent(), app.handle().service());
     let mut since = HashMap::new();
     loop {
         let leader = consistent.leader(Duration::ZERO).await.ok();
         if leader != Some(Place::Here) {
             since.clear();
+            duty.rest();
             consistent.other_leader(leader).await;
             continue;
         }
-        let (found, now) = (troubled(app).unwrap_or_default(), Instant::now());
+        let (found, now) = (troubled(&app).unwrap_or_default(), Instant::now());
         since = found
             .into_iter()
             .map(|it| (it, since.get(&it).copied().unwrap_or(now)))
@@ -50,19 +52,23 @@ pub async fn reap(app: &App) {
             .iter()
             .filter(|((_, (_, patience)), since)| now - **since >= *patience);
         let ends = due.map(|(&(lease, (reason, _)), _)| end(&service, lease, reason));
-        stream::iter(Vec::from_iter(ends))
-            .buffer_unordered(TOGETHER_MAX)
-            .count()
-            .await;
+        let ends = stream::iter(Vec::from_iter(ends)).buffer_unordered(TOGETHER_MAX);
+        duty.report(
+            &ends
+                .collect::<Vec<_>>()
+                .await
+                .into_iter()
+                .collect::<Result<(), _>>(),
+        );
         sleep(LOOK_EVERY).await;
     }
 }
 
-async fn end(service: &Service, lease: i64, reason: &'static str) {
+async fn end(service: &Service, lease: i64, reason: &'static str) -> Result<(), Error> {
     // A manager that has lost the lead may be the one that is cut off, so it forwards nothing.
-    if service.clone().forwarded().revoke(lease).await.is_ok() {
-        tracing::info!(target: "dui", event = "session_ended", session = session_id(lease), reason);
-    }
+    service.clone().forwarded().revoke(lease).await?;
+    tracing::info!(target: "dui", event = "session_ended", session = session_id(lease), reason);
+    Ok(())
 }
 
 fn troubled(app: &App) -> Option<Vec<(i64, Trouble)>> {

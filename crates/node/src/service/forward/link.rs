@@ -79,6 +79,8 @@ struct State {
     slots: BTreeMap<u64, Slot>,
     last_id: u64,
     silent_ticks: u32,
+    /// Whether anything has arrived since [`Link::has_heard`] was last called.
+    has_heard: bool,
     idle_ticks: u32,
     is_closed: bool,
 }
@@ -129,6 +131,14 @@ impl Link {
 
     pub(super) fn is_closed(&self) -> bool {
         self.room.is_closed()
+    }
+
+    pub(super) fn has_heard(&self) -> bool {
+        mem::take(&mut self.state().has_heard)
+    }
+
+    pub(super) fn is_unused(&self) -> bool {
+        self.state().idle_ticks > IDLE_TICKS
     }
 
     /// Begins a request. The other side learns of it together with its first message.
@@ -196,7 +206,7 @@ impl Link {
                 if stream.read_buf(&mut (&mut body).limit(missing)).await? == 0 {
                     return Err(io::ErrorKind::UnexpectedEof.into());
                 }
-                self.state().silent_ticks = 0;
+                self.state().hear();
             }
             match accept {
                 Some(accept) if kind == OPEN => {
@@ -285,6 +295,10 @@ impl Drop for Closing<'_> {
 }
 
 impl State {
+    fn hear(&mut self) {
+        (self.silent_ticks, self.has_heard) = (0, true);
+    }
+
     fn add(&mut self, id: u64, is_impatient: bool) {
         let end = self.is_closed.then_some(Error::ConnectionLost);
         self.slots.insert(
@@ -320,7 +334,7 @@ impl State {
 
     /// Ignores frames for channels that this side has dropped, and those of unknown kinds.
     fn receive(&mut self, kind: u8, id: u64, number: u64, bytes: Vec<u8>) {
-        self.silent_ticks = 0;
+        self.hear();
         let Some(slot) = self.slots.get_mut(&id) else {
             return;
         };

@@ -2,7 +2,7 @@
 //!
 //! Renewals have a link of their own. On a thin network, they would otherwise wait in the socket's
 //! buffer behind large values, while their leases expire. If the leader has no room for a second
-//! link, all requests share the first one.
+//! link, all requests share the first one. So they do on a [detour](super::ways).
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::link::Link;
 use super::method::Method;
 use super::older::OlderLeader;
+use super::ways::Ways;
 use crate::consistent::{Place, Replica};
 use crate::limits::peer_port::Purpose;
 use crate::rpc::{Kind, LINK_REFUSED, RpcClient};
@@ -38,6 +39,13 @@ const LEASED_FOR: Duration = Duration::from_secs(600);
 const FULL_FOR: Duration = Duration::from_millis(500);
 /// The shortest pause after a failed connection.
 const FAILED_FOR: Duration = Duration::from_millis(20);
+const LISTEN_EVERY: Duration = Duration::from_millis(400);
+/// After this silence, the node looks for another way. So it has one when the link gives up.
+const DOUBT_AFTER: Duration = Duration::from_millis(1_600);
+/// A link that drops large packets towards the leader still brings its pings.
+const UNCONFIRMED_MAX: Duration = Duration::from_secs(4);
+/// How long the requests on a relayed link have to end, when there is a better way.
+const RETIRED_FOR: Duration = Duration::from_secs(60);
 
 /// The way to the leader.
 pub(crate) enum Path {
@@ -59,6 +67,7 @@ type Key = (NodeId, bool);
 pub(crate) struct Links {
     replica: Arc<Replica>,
     rpc: Option<RpcClient>,
+    ways: Arc<Ways>,
     runtime: Handle,
     /// An entry counts while the task that sends its stages runs.
     all: Mutex<BTreeMap<Key, watch::Receiver<Stage>>>,
@@ -67,10 +76,11 @@ pub(crate) struct Links {
 }
 
 impl Links {
-    pub(crate) fn new(replica: Arc<Replica>, rpc: Option<RpcClient>) -> Self {
+    pub(crate) fn new(replica: Arc<Replica>, rpc: Option<RpcClient>, ways: Arc<Ways>) -> Self {
         Self {
             replica,
             rpc,
+            ways,
             runtime: Handle::current(),
             all: Mutex::default(),
             adapters: Mutex::default(),
@@ -134,8 +144,13 @@ impl Links {
             let (stage, stages) = watch::channel(Stage::Connecting);
             let (rpc, replica) = (self.rpc.clone(), self.replica.clone());
             let has_leases = self.has_leases();
-            self.runtime
-                .spawn(run(rpc, replica, (key.0, has_leases), stage, other));
+            self.runtime.spawn(run(
+                rpc,
+                (replica, self.ways.clone()),
+                (key.0, has_leases),
+                stage,
+                other,
+            ));
             stages
         };
         all.entry(key).or_insert_with(start).clone()
@@ -149,7 +164,7 @@ fn key(to: NodeId, method: Method) -> Key {
 /// `other` has the stages of the other link to the same node, if that one has begun earlier.
 async fn run(
     rpc: Option<RpcClient>,
-    replica: Arc<Replica>,
+    (replica, ways): (Arc<Replica>, Arc<Ways>),
     (to, has_leases): (NodeId, bool),
     stage: watch::Sender<Stage>,
     other: Option<watch::Receiver<Stage>>,
@@ -160,11 +175,17 @@ async fn run(
         (None, true) => Purpose::Renewals,
         (None, false) => Purpose::Requests,
     };
-    // A node that starts, or whose keys change, can also close a stream. An older one always does.
-    let greeted = match connect(rpc.clone(), to, purpose).await {
-        Ok(Greeted::Closed) => connect(rpc, to, purpose).await,
-        greeted => greeted,
+    let via = ways.via(to);
+    let connecting = || connect(rpc.clone(), to, via, purpose);
+    let greeted = match first.is_some() && via.is_some() {
+        true => Ok(Greeted::Refused),
+        // A node that starts, or whose keys change, can also close a stream. An older one always does.
+        false => match connecting().await {
+            Ok(Greeted::Closed) => connecting().await,
+            greeted => greeted,
+        },
     };
+    let moved = || Stage::Failed(format!("the way to the leader {to} has changed"));
     match (greeted, first) {
         (Ok(Greeted::Accepted(tunnel)), _) => {
             let link = Link::new();
@@ -177,14 +198,33 @@ async fn run(
                     replica.leader(Some(to)).await;
                 }
             };
+            let retiring = async {
+                ways.moved(to, via).await;
+                stage.send_replace(moved());
+                drop(stage);
+                if ways.via(to).is_some() {
+                    link.abandon();
+                }
+                match via {
+                    Some(_) => sleep(RETIRED_FOR).await,
+                    None => std::future::pending().await,
+                }
+            };
+            let leads = || replica.place() == Some(Place::There(to));
+            tunnel.give_up_after(UNCONFIRMED_MAX);
             tokio::select! {
-                () = link.run(*tunnel, None) => {}
+                () = link.run(*tunnel, None) => if leads() && !link.is_unused() {
+                    ways.doubt(Duration::ZERO);
+                },
+                () = listen(&link, &ways, leads) => {}
+                () = retiring => {}
                 _ = following => {}
             }
         }
         (_, Some((link, mut stages))) => {
             stage.send_replace(Stage::Open(link));
             let _ = timeout(SHARED_FOR, stages.changed()).await;
+            stage.send_replace(moved());
         }
         (Ok(Greeted::Refused), None) => {
             let why =
@@ -199,9 +239,30 @@ async fn run(
         (Err(why), None) => {
             tracing::debug!(%to, %why, "no link for requests of clients");
             stage.send_replace(Stage::Failed(why));
+            if replica.place() == Some(Place::There(to)) {
+                ways.doubt(Duration::ZERO);
+            }
             // If a crowd of workers was the reason, they must not all come back at once.
             let spread = getrandom::u32().unwrap_or_default() as u8;
             sleep(FAILED_FOR + Duration::from_millis(spread.into())).await;
+        }
+    }
+}
+
+/// Never returns. A silent link to any voter can mean that this node is cut off.
+async fn listen(link: &Link, ways: &Ways, leads: impl Fn() -> bool) {
+    let mut silence = Duration::ZERO;
+    loop {
+        sleep(LISTEN_EVERY).await;
+        silence = if link.has_heard() {
+            Duration::ZERO
+        } else {
+            silence + LISTEN_EVERY
+        };
+        if silence == DOUBT_AFTER {
+            ways.doubt(silence);
+        } else if silence.is_zero() && leads() {
+            ways.note_heard();
         }
     }
 }
@@ -227,10 +288,15 @@ enum Greeted {
 
 /// No request is sent before the greeting, because a write that is sent into a closed stream has
 /// an unknown outcome.
-async fn connect(rpc: Option<RpcClient>, to: NodeId, purpose: Purpose) -> Result<Greeted, String> {
+async fn connect(
+    rpc: Option<RpcClient>,
+    to: NodeId,
+    via: Option<NodeId>,
+    purpose: Purpose,
+) -> Result<Greeted, String> {
     let rpc = rpc.ok_or("this node only diagnoses")?;
     let mut tunnel = rpc
-        .tunnel(Kind::Link, purpose, to)
+        .tunnel(Kind::Link, purpose, to, via)
         .await
         .map_err(|it| it.0)?;
     let greeting = timeout(GREETING_MAX, tunnel.read_u8()).await;

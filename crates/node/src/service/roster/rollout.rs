@@ -11,31 +11,29 @@ use super::call::Wish;
 use crate::clock;
 use crate::consistent::Place;
 use crate::handle::Handle;
+use crate::health::Duty;
 use crate::query::NoAnswer;
 
 /// A hanging disk must not hold the new key up.
 const FORGET_MAX: Duration = Duration::from_secs(1);
+/// A failed edit that is not tried again within this time is no longer needed.
+const EDIT_AGAIN: Duration = Duration::from_secs(8);
 /// The name under which discovery lists the addresses that the leader calls.
 const PROVIDER: &str = "hosts";
 
 /// Runs on a manager until the node stops.
-pub(crate) async fn roll_out(node: Handle, me: NodeId) {
-    let terms = async {
-        loop {
-            node.managers.replica.leader(Some(me)).await;
-            lead(&node).await;
-        }
-    };
-    tokio::select! {
-        () = node.core.stopped() => {}
-        _ = terms => {}
+pub(crate) async fn roll_out(node: Handle, duty: Duty, me: NodeId) {
+    loop {
+        node.managers.replica.leader(Some(me)).await;
+        lead(&node, &duty).await;
+        duty.rest();
     }
 }
 
-async fn lead(node: &Handle) {
+async fn lead(node: &Handle, duty: &Duty) {
     let (mut rollout, spread) = (Rollout::new(node.kit.is_enrolled), &node.service.spread);
     let (mut queries, mut queried) = (JoinSet::new(), Edition::default());
-    let mut is_calling = false;
+    let (mut is_calling, mut edited) = (false, clock::mono());
     while node.managers.replica.place() == Some(Place::Here) {
         // Slow forgets can keep the machine from ever waiting.
         while let Some(Ok((from, answer))) = queries.try_join_next() {
@@ -43,6 +41,9 @@ async fn lead(node: &Handle) {
         }
         match rollout.poll(clock::mono()) {
             Output::Look => {
+                if clock::mono() > edited + EDIT_AGAIN {
+                    duty.rest();
+                }
                 let roster = node.consistent().copy().map(|it| it.roster().clone());
                 if let Some(roster) = roster.filter(|it| it.is_used())
                     && let Ok(members) = node.members().await
@@ -57,7 +58,10 @@ async fn lead(node: &Handle) {
                 queries.spawn(query(node.clone(), process, edition));
             }
             Output::Forget(id) => _ = timeout(FORGET_MAX, node.forget(id, true)).await,
-            Output::Edit(edit) => _ = node.service().roster(Some(edit), Wish::TokenList).await,
+            Output::Edit(edit) => {
+                duty.report(&node.service().roster(Some(edit), Wish::TokenList).await);
+                edited = clock::mono();
+            }
             Output::Call(addresses) => {
                 is_calling = !addresses.is_empty();
                 node.contact(PROVIDER, addresses).await;

@@ -21,11 +21,11 @@ pub(crate) struct Sources {
 }
 
 impl Sources {
-    pub(super) fn avoid(&self, voter: NodeId, time: Duration) {
+    pub(crate) fn avoid(&self, voter: NodeId, time: Duration) {
         lock(&self.failed).insert(voter, Instant::now() + time);
     }
 
-    pub(super) fn choose(&self, voters: Vec<NodeId>) -> Option<NodeId> {
+    pub(crate) fn choose(&self, voters: Vec<NodeId>) -> Option<NodeId> {
         let mut failed = lock(&self.failed);
         failed.retain(|_, until| Instant::now() < *until);
         let voters = voters.into_iter().filter(|id| !failed.contains_key(id));

@@ -1,0 +1,175 @@
+//! Visits: does the I/O of the leader's [`Patrol`], and rings for a member with a problem.
+
+use std::time::Duration;
+
+use dui_core::diagnosis::CLOCK_OFF;
+use dui_core::{Member, NodeId};
+use futures_util::future::join_all;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::condition::{Condition, Kind, Severity, brief};
+use super::gather::is_live;
+use super::patrol::{Found, Patrol, ROUND};
+use super::survey::{COMMON, REQUEST, RING, Report};
+use crate::clock;
+use crate::consistent::Place;
+use crate::event_loop::core_handle::HandleError;
+use crate::handle::Handle;
+use crate::rpc::{LinkFault, RpcClient};
+
+/// The leader follows a member from its first ring on, if it has room.
+const RING_AGAIN: Duration = Duration::from_secs(30);
+/// The leader keeps so many conditions of one member.
+const CONDITIONS_MAX: usize = 4;
+
+/// Runs on a manager until the node stops.
+pub(crate) async fn patrol(node: Handle, rpc: RpcClient, me: NodeId) -> Result<(), HandleError> {
+    loop {
+        node.managers.replica.leader(Some(me)).await;
+        let mut visits = JoinSet::new();
+        while node.group().is_some_and(|it| it.status.leads) {
+            sleep(ROUND).await;
+            if node.monitor.notes().patrol.needs_tour(clock::mono()) {
+                let others = node
+                    .members()
+                    .await?
+                    .into_iter()
+                    .filter(|it| is_live(it) && it.id != me);
+                node.monitor
+                    .notes()
+                    .patrol
+                    .begin_tour(clock::mono(), others.map(|it| it.id));
+            }
+            while visits.try_join_next().is_some() {}
+            for id in node.monitor.notes().patrol.round(clock::mono()) {
+                visits.spawn(visit(node.clone(), rpc.clone(), id));
+            }
+        }
+        visits.shutdown().await;
+        node.monitor.notes().patrol = Patrol::default();
+        sleep(ROUND).await;
+    }
+}
+
+async fn visit(node: Handle, rpc: RpcClient, id: NodeId) -> Result<(), HandleError> {
+    let answer = rpc.examine(id, &REQUEST).await;
+    let (own, other) = node
+        .core
+        .ask(move |peer, _| (peer.this().member, peer.member(id)))
+        .await?;
+    let found: Found = match other.as_ref().filter(|it| is_live(it)) {
+        // It was too busy to answer.
+        Some(_) if answer.as_ref().is_ok_and(|it| it.starts_with(b" ")) => {
+            Ok(node.monitor.notes().patrol.known(id))
+        }
+        Some(other) => answer.map(|it| problems_in(&it, &own, other)),
+        None => Ok(Vec::new()),
+    };
+    let describe = |fault| link(&own, other.as_ref().unwrap_or(&own), fault);
+    node.monitor
+        .notes()
+        .patrol
+        .handle_visit(clock::mono(), id, found, describe);
+    Ok(())
+}
+
+/// A member speaks only for itself, and briefly.
+fn problems_in(answer: &[u8], own: &Member, member: &Member) -> Vec<Condition> {
+    let Ok(Report {
+        health, wall_ms, ..
+    }) = serde_json::from_slice(answer)
+    else {
+        return Vec::new();
+    };
+    let apart = Duration::from_millis(wall_ms.map_or(0, |it| it.abs_diff(clock::wall_ms())));
+    let clocks = (apart > CLOCK_OFF).then(|| {
+        let cause = format!(
+            "the clocks of {} and {} differ by {} s",
+            own.name,
+            member.name,
+            apart.as_secs()
+        );
+        Kind::ClocksApart
+            .of(Severity::Warning, cause)
+            .advising("set the clock that is wrong; no restart is needed")
+    });
+    let bounded = |it: Condition| Condition {
+        name: brief(&it.name),
+        node: member.name.to_string(),
+        cause: brief(&it.cause),
+        remedy: brief(&it.remedy),
+        ..it
+    };
+    health
+        .conditions
+        .into_iter()
+        .chain(clocks)
+        .filter(is_news)
+        .take(CONDITIONS_MAX)
+        .map(bounded)
+        .collect()
+}
+
+/// Whether this is a problem that the leader cannot see by itself.
+fn is_news(it: &Condition) -> bool {
+    let differ = [
+        Kind::NoLeader,
+        Kind::NoQuorum,
+        Kind::SharedFull,
+        Kind::TwoClusters,
+    ];
+    let is_common = it.is_any(&COMMON) && !it.is_any(&differ);
+    it.severity > Severity::Info && !is_common
+}
+
+fn link(own: &Member, other: &Member, fault: LinkFault) -> Condition {
+    let (kind, what) = match fault {
+        LinkFault::Broken => (Kind::LinkBroken, "no stream passes"),
+        LinkFault::Narrow => (Kind::LinkNarrow, "only small packets pass"),
+    };
+    let cause = format!(
+        "{what} between {} and {} ({})",
+        own.name, other.name, other.address
+    );
+    Condition {
+        node: other.name.to_string(),
+        ..kind.of(Severity::Warning, cause)
+    }
+}
+
+/// Runs until the node stops.
+pub(crate) async fn ring(node: Handle, rpc: RpcClient) {
+    let mut health = node.monitor.latest.subscribe();
+    while health.wait_for(|it| it.iter().any(is_news)).await.is_ok() {
+        let place = node.managers.replica.leader(None).await;
+        // After an outage, all members have had a problem a moment ago. They must not ring at once.
+        sleep(ROUND + ROUND * (getrandom::u32().unwrap_or_default() % 1_000) / 500).await;
+        let has_problem = health.borrow().iter().any(is_news);
+        if let (Place::There(leader), true) = (place, has_problem) {
+            rpc.echo(leader, node.service.ways.via(leader), &RING).await;
+        }
+        tokio::select! {
+            _ = timeout(RING_AGAIN, node.managers.replica.other_leader(Some(place))) => {}
+            () = async { _ = health.wait_for(|it| !it.iter().any(is_news)).await } => {}
+        }
+    }
+}
+
+impl Handle {
+    /// Tests whether the links from this node to the voters carry full packets.
+    #[doc(hidden)]
+    pub async fn narrow_links(&self) -> Vec<Condition> {
+        let test = |id| async move {
+            let fault = self.rpc.as_ref()?.examine(id, &[]).await.err();
+            let fault = fault.filter(|it| *it == LinkFault::Narrow)?;
+            let ends = self
+                .core
+                .ask(move |peer, _| (peer.this().member, peer.member(id)));
+            let (own, other) = ends.await.ok()?;
+            Some(link(&own, &other?, fault))
+        };
+        let tests = Vec::from_iter(self.other_voters(None).await.into_iter().map(test));
+        join_all(tests).await.into_iter().flatten().collect()
+    }
+}
