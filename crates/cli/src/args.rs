@@ -9,6 +9,7 @@ mod address;
 mod brief;
 mod consistent;
 mod context;
+mod doctor;
 mod entries;
 mod foreign;
 mod help;
@@ -49,6 +50,7 @@ pub(crate) use consistent::{
     OneLeaseArgs, ReadConsistent, TxnArgs,
 };
 pub(crate) use context::{ContextAdd, ContextArgs, ContextCommand};
+pub(crate) use doctor::DoctorArgs;
 pub(crate) use entries::{
     DeleteArgs, Durability, ExportArgs, GetArgs, ImportArgs, ListArgs, PutArgs,
 };
@@ -676,24 +678,6 @@ pub(crate) struct BenchArgs {
     /// Prints the results as JSON.
     #[arg(long)]
     pub(crate) json: bool,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct DoctorArgs {
-    // `Ask` cannot be used here, because both `Ask` and `flags` define `--token-file`.
-    #[command(flatten)]
-    pub(crate) address: Address,
-    /// Asks a node of this context [default: the current context, unless you pass settings].
-    #[arg(long, env = "DUI_CONTEXT", value_name = "NAME")]
-    pub(crate) context: Option<String>,
-    /// Prints JSON, in the form of the HTTP API.
-    #[arg(long)]
-    pub(crate) json: bool,
-    /// TOML file with settings, as for `dui run`.
-    #[arg(long, env = "DUI_CONFIG", value_name = "FILE")]
-    pub(crate) config: Option<PathBuf>,
-    #[command(flatten)]
-    pub(crate) flags: Flags,
 }
 
 #[cfg(test)]

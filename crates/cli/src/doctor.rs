@@ -9,11 +9,12 @@
 use std::io::Write;
 
 use clap::CommandFactory;
-use dui_client::{Check, CheckState, Diagnosis, Error, Finding};
+use dui_client::{Check, CheckState, Client, Diagnosis, Error, Finding};
 use dui_node::PeerPlace;
 
 use crate::args::{Ask, Cli, DoctorArgs};
 use crate::ask;
+use crate::bug_report::BugReport;
 use crate::context::chosen;
 use crate::failure::{FAILED, Failure};
 use crate::screen::Screen;
@@ -26,25 +27,39 @@ use crate::{local, token};
 /// is 0 if nothing is wrong.
 pub(crate) async fn doctor(args: DoctorArgs) -> Result<u8, Failure> {
     let loaded = load_for(&args.flags, args.config.as_deref(), Cli::command);
-    let found = match asked(&args, &loaded).await? {
-        Some(found) => found,
-        None => examined(loaded).await,
+    let join = loaded
+        .iter()
+        .flat_map(|it| it.settings.join.value.as_slice());
+    let (join, mut report) = (
+        Vec::from_iter(join.map(PeerPlace::to_string)),
+        BugReport::default(),
+    );
+    let found = match running(&args, &loaded).await {
+        Ok(Some(client)) if args.report.is_some() => report.gather(&client, &join).await,
+        Ok(Some(client)) => client.doctor(&join).await.map_err(Failure::from),
+        Ok(None) => {
+            report.note_no_node(loaded.as_ref().ok());
+            Ok(examined(loaded).await)
+        }
+        Err(failure) => Err(failure),
     };
+    // A node that is too ill for a diagnosis needs a report most.
+    let written = args.report.as_ref().map(|path| report.write(&found, path));
+    let found = found?;
     let screen = Screen::stdout();
     screen.answer(args.json, &found, || picture(&found, screen.layout()))?;
+    written.transpose()?;
     Ok(if found.healthy { 0 } else { FAILED })
 }
 
-/// Asks the running node for its diagnosis. Returns `None` if no node answers.
-async fn asked(
+/// A client of the running node. Returns `None` if no node answers.
+async fn running(
     args: &DoctorArgs,
     loaded: &Result<Loaded, Vec<String>>,
-) -> Result<Option<Diagnosis>, Failure> {
+) -> Result<Option<Client>, Failure> {
     let settings = loaded.as_ref().ok().map(|loaded| &loaded.settings);
-    let join = settings.map(|settings| settings.join.value.as_slice());
-    let join = Vec::from_iter(join.unwrap_or_default().iter().map(PeerPlace::to_string));
     if let Some(ask) = of_context(args)? {
-        return Ok(Some(ask::client(&ask)?.doctor(&join).await?));
+        return Ok(Some(ask::client(&ask)?));
     }
     // The setting `token_file` may point to the file that a node uses to check tokens. Such a file
     // has hashes but no token. In that case, `token::read` returns `None`, and the file is ignored.
@@ -72,7 +87,7 @@ async fn asked(
             return Ok(None);
         }
     }
-    Ok(Some(client.doctor(&join).await?))
+    Ok(Some(client))
 }
 
 /// `None` unless a context or an outer command names the node. Whoever passes the settings

@@ -12,12 +12,26 @@ use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
 use tracing::{Event, Level, Metadata, Subscriber, span};
 
+use crate::bug_report::without_clients;
 use crate::settings::LogFormat;
 use crate::stderr;
 use crate::text::{escape, push_json};
 use crate::time;
 
 const VALUE_CHARS_MAX: usize = 400;
+/// These fields never have a secret, or a part of an entry.
+const REPORTED: [&str; 10] = [
+    "member",
+    "address",
+    "from",
+    "to",
+    "condition",
+    "severity",
+    "remedy",
+    "file",
+    "dir",
+    "operation",
+];
 /// The initial capacity of the buffer for a line. Most lines are shorter.
 const LINE_BYTES: usize = 512;
 
@@ -87,6 +101,15 @@ impl Subscriber for Log {
             fields.push("message", Value::Quoted(message));
         }
         stderr::write(&line(self.format, *event.metadata().level(), &fields));
+        if *event.metadata().level() <= Level::WARN && event.metadata().target().starts_with("dui")
+        {
+            let line = line(
+                LogFormat::Json,
+                *event.metadata().level(),
+                &fields.for_report(),
+            );
+            dui_api::tasks::note_warning(line);
+        }
     }
 
     fn max_level_hint(&self) -> Option<LevelFilter> {
@@ -137,6 +160,25 @@ struct Fields {
 impl Fields {
     fn push(&mut self, name: &'static str, value: Value) {
         self.rest.push((name, value));
+    }
+
+    /// Keeps only what may go into a bug report.
+    fn for_report(mut self) -> Self {
+        // The reasons of these events can quote a file, a client or a program.
+        let quotes = ["reload_", "request_", "handler_", "instance_"]
+            .iter()
+            .any(|it| self.event.starts_with(it));
+        self.rest.retain_mut(|(name, value)| {
+            let Value::Quoted(text) = value else {
+                return true;
+            };
+            text.truncate(without_clients(text).len());
+            match *name {
+                "reason" | "error" => !quotes,
+                name => REPORTED.contains(&name),
+            }
+        });
+        self
     }
 
     /// Describes the event for people, such as `member failed: ann (no answer)`.

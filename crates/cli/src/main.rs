@@ -16,6 +16,7 @@ mod backup;
 mod bar;
 #[cfg(feature = "measure")]
 mod bench;
+mod bug_report;
 mod completion;
 mod context;
 mod descendants;

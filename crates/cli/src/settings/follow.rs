@@ -11,6 +11,7 @@ use dui::services::{Definition, Services};
 
 use super::consul_dir;
 use super::load::Loaded;
+use super::print::for_report;
 use super::table::Settings;
 use super::value::LogLevel;
 
@@ -22,6 +23,7 @@ pub(crate) fn follow(
     load: impl Fn() -> Result<Loaded, String> + Send + Sync + 'static,
     set_level: impl Fn(LogLevel) + Send + 'static,
 ) {
+    dui_api::tasks::note_settings(for_report(&loaded));
     let directory = loaded.settings.consul_dir.value.clone();
     let files = Files::new(file.into_iter().chain(directory).collect(), move || {
         Ok(load())

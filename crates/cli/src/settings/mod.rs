@@ -26,6 +26,6 @@ pub(crate) use hint::as_variables;
 #[cfg(test)]
 pub(crate) use load::load;
 pub(crate) use load::{Flags, Loaded, Way, load_for};
-pub(crate) use print::{print, print_location};
+pub(crate) use print::{for_report, print, print_location};
 pub(crate) use table::Settings;
 pub(crate) use value::{LogFormat, bytes_in};

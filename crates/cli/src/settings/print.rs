@@ -40,6 +40,23 @@ pub(crate) fn print(loaded: &Loaded, keys: &Keyring) -> String {
     page
 }
 
+/// The settings for a bug report, without the log level. A command can have a secret.
+pub(crate) fn for_report(loaded: &Loaded) -> String {
+    let line = |setting: &Setting| {
+        let (text, source) = loaded.raw.text(setting.name);
+        let is_private = setting.name == "handler" && !text.is_empty();
+        format!(
+            "{}  # {source}\n",
+            assignment(setting, if is_private { "…" } else { text })
+        )
+    };
+    TABLE
+        .iter()
+        .filter(|it| it.name != "log-level")
+        .map(line)
+        .collect()
+}
+
 /// Formats the addresses that the node would use if it started now. The result consists of TOML
 /// comments.
 pub(crate) fn print_location(found: &Result<Location, String>) -> String {
