@@ -18,7 +18,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := run
-.PHONY: run check test test-all release-check install fuzz fmt clippy deny heavy alone binary network neighbours go python docker docs tools static image image-files deb tarball dist manifests stripped deploy-test docs-site pages \
+.PHONY: run check test test-all release-check install fuzz fmt clippy deny heavy alone binary network health neighbours go python docker docs tools static image image-files deb tarball dist manifests stripped deploy-test docs-site pages \
 	mistakes loopback beside-heavy beside-stories copies copies-ui ui lint harness checker compat soak bench results
 
 FUZZ_SECONDS ?= 60
@@ -53,7 +53,7 @@ test:
 # Tests with real nodes mostly wait. So they run at the same time as the other builds,
 # which get only the processor time that the tests do not use.
 test-all: tools manifests fmt lint harness test
-	@$(AT_ONCE) heavy loopback beside-heavy
+	@$(AT_ONCE) heavy loopback health beside-heavy
 	@$(AT_ONCE) alone network copies-ui docker beside-stories
 	@$(IN_TURN) neighbours
 
@@ -134,6 +134,10 @@ network: binary
 	@python3 -m tests.etcd.same_answers
 	@python3 -m tests.services.stories
 	@python3 -m tests.services.key_stories
+
+# Half-dead links and hosts, and the verdict.
+health: binary
+	@python3 -m tests.health.stories
 
 # Busy clients, which fill the machine.
 neighbours: binary

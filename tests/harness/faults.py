@@ -14,6 +14,7 @@ import os
 import shutil
 import signal
 import subprocess
+import threading
 import time
 
 from tests.harness import lab, net
@@ -250,6 +251,72 @@ def cut_one_way(town):
 
 
 @contextlib.contextmanager
+def dropping(table, *rules):
+    net.drop(table, *rules)
+    yield
+    net.heal(table)
+
+
+def narrowed(host):
+    """The link of this host drops packets of more than 1,400 bytes, and tells nobody."""
+    rules = (f'{way} "{host.port}" meta length > 1400 drop' for way in ("iifname", "oifname"))
+    return dropping(f"narrow{host.number}", *rules)
+
+
+def severed(one, other):
+    """Only the link between these two hosts is cut."""
+    both = net.ports([one, other])
+    return dropping(f"link{one.number}x{other.number}", f"iifname {both} oifname {both} drop")
+
+
+@contextlib.contextmanager
+def starved(*processes):
+    """These processes are stopped for 200 of each 210 ms."""
+    over = threading.Event()
+
+    def starve():
+        while not over.is_set():
+            for number, seconds in (signal.SIGSTOP, 0.2), (signal.SIGCONT, 0.01):
+                for process in processes:
+                    process.signal(number)
+                over.wait(seconds)
+
+    thread = threading.Thread(target=starve, daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        over.set()
+        thread.join()
+
+
+@contextlib.contextmanager
+def narrow(town):
+    node = town.victim()
+    with narrowed(node.host):
+        if is_ready(node):
+            with contextlib.suppress(lab.FellShort):
+                node.put("/v1/consistent/large", bytes(2_000))
+        yield f"the link of {name_of(node)} drops large packets"
+
+
+@contextlib.contextmanager
+def cut_link(town):
+    node = town.victim()
+    with severed(node.host, town.hosts[-1]):
+        # A detour begins only after some seconds.
+        lab.pause(4)
+        yield f"only the link between {name_of(node)} and the last host is cut"
+
+
+@contextlib.contextmanager
+def starve(town):
+    node = town.victim()
+    with starved(node.process):
+        yield f"{name_of(node)} is stopped most of the time"
+
+
+@contextlib.contextmanager
 def slow_syncs(stage, pids, delay_us):
     calls = "fsync,fdatasync"
     slower = [stage.spawn([shutil.which("strace"), "-f", "-p", pid, "-o", "/dev/null", "-e", f"trace={calls}",
@@ -268,16 +335,22 @@ def slow_disk(town):
 
 
 @contextlib.contextmanager
-def full_disk(town):
-    node = town.victim()
-    filler = disk(town.show, node.host) / "filler"
+def filled(place):
+    filler = place / "filler"
     with open(filler, "wb", buffering=0) as file:
         for size in (1 << 20, 1 << 12):
             with contextlib.suppress(OSError):
                 while file.write(bytes(size)):
                     pass
-    yield f"the disk of {name_of(node)} is full"
+    yield
     filler.unlink()
+
+
+@contextlib.contextmanager
+def full_disk(town):
+    node = town.victim()
+    with filled(disk(town.show, node.host)):
+        yield f"the disk of {name_of(node)} is full"
 
 
 @contextlib.contextmanager
@@ -317,7 +390,8 @@ def replace(town):
     town.start(node.host)
 
 
-ALL = [kill, kill_all, stop, cut, cut_one_way, slow_disk, full_disk, clock_jump, demote, replace]
+ALL = [kill, kill_all, stop, cut, cut_one_way, narrow, cut_link, starve, slow_disk, full_disk, clock_jump, demote,
+       replace]
 
 
 def parts(whole, most):

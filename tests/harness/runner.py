@@ -20,7 +20,7 @@ from tests.harness.result import Result
 FOLDERS = {"bench": "bench", "soak": "tests"}
 # What must hold before a release. tests/README.md adds up the durations.
 RELEASE = ("compat/", "store", "disk-errors", "manager-kills", "kill-loop", "rolling", "watch-exact", "kube-storage",
-           "cooldown", "route-roles", "sealed", "rotate")
+           "cooldown", "route-roles", "sealed", "rotate", "short-verdict")
 ENTRY = re.compile(r'^if __name__ == "__main__":$.*\b(verdict|cases)\.run\(', re.MULTILINE | re.DOTALL)
 OUTCOMES = {0: "holds", 1: "FALLS SHORT", 2: "CANNOT RUN"}
 
