@@ -184,13 +184,16 @@ class Restores(Site):
         (spare, stand_by), file = self.spares, self.back_up()
         nodes.start(stand_by)
         nodes.wait_ready(stand_by)
+        # It fetches views only from voters that a manager has confirmed.
+        nodes.wait_event(stand_by, "view_changed")
         for host in self.managers:
             nodes.crash(host)
         restored = self.restore(spare, file)
         self.condition(stand_by, "two_clusters")
         self.assertEqual(nodes.events(stand_by, "cluster_recovered_elsewhere"), [])
-        for host in self.managers:
-            eventually("it is seen to be gone", lambda it=host: nodes.succeed(spare, "forget", name(it)) or True)
+        # The spare has not learned the name of a manager whose failure was known before its start.
+        for lost in map(nodes.node, self.managers):
+            eventually("it is seen to be gone", lambda it=lost: nodes.succeed(spare, "forget", it.id) or True)
         nodes.wait_event(stand_by, "cluster_recovered_elsewhere")
         nodes.restart(stand_by)
         self.assertEqual(self.cluster_id(stand_by), restored)
