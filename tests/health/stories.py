@@ -40,6 +40,14 @@ class Health(Story):
         self.assertEqual(lost, [])
         ward.wait_healthy()
 
+    def test_a_leader_that_no_large_request_reaches_hands_over(self):
+        ward = self.ward()
+        old, followers = ward.leader(), ward.followers()
+        with ward.locking([*followers, ward.worker]) as lost, faults.narrowed(old):
+            ward.put(ward.worker, "large", LARGE)
+        self.assertEqual(lost, [])
+        self.assertIn(ward.leader(), followers)
+
     def test_a_worker_goes_around_a_cut_link_and_ends_its_waits_when_no_way_is_left(self):
         ward = self.ward()
         leader, worker, followers = ward.leader(), ward.worker, ward.followers()

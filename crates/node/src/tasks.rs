@@ -27,6 +27,7 @@ pub(crate) fn start(node: &Handle, me: NodeId, rpc: &RpcServer, needs: Option<Ne
     if options.role == Role::Manager {
         tasks.extend([
             duty("find a manager with the API").once(managers::serving::seek_heirs(node(), me)),
+            duty("test its links").serve(health::test_own_links(node(), me)),
             duty("survey the zones").once(managers::zones::survey(node(), me)),
             duty("roll out tokens and keys").tend(|it| service::roster::roll_out(node(), it, me)),
         ]);

@@ -35,5 +35,5 @@ pub use duty::{Duty, Task};
 pub(crate) use judge::is_nearly_full;
 pub(crate) use monitor::Monitor;
 pub(crate) use survey::HealthService;
-pub(crate) use visits::{patrol, ring};
+pub(crate) use visits::{patrol, ring, test_own_links};
 pub(crate) use watch::watch;

@@ -20,6 +20,8 @@ use crate::rpc::{LinkFault, RpcClient};
 
 /// The leader follows a member from its first ring on, if it has room.
 const RING_AGAIN: Duration = Duration::from_secs(30);
+/// A test that fails takes 4 s more.
+const TEST_EVERY: Duration = Duration::from_secs(3);
 /// The leader keeps so many conditions of one member.
 const CONDITIONS_MAX: usize = 4;
 
@@ -156,18 +158,35 @@ pub(crate) async fn ring(node: Handle, rpc: RpcClient) {
     }
 }
 
+/// Tests the links to the voters while this node leads. Never returns.
+pub(crate) async fn test_own_links(node: Handle, me: NodeId) {
+    loop {
+        sleep(TEST_EVERY).await;
+        node.managers.replica.leader(Some(me)).await;
+        let narrow = node.narrow_voters().await;
+        if let Some(group) = node.managers.group() {
+            group.leave_narrow_links(&narrow).await;
+        }
+    }
+}
+
 impl Handle {
     /// Tests whether the links from this node to the voters carry full packets.
     #[doc(hidden)]
     pub async fn narrow_links(&self) -> Vec<Condition> {
+        let narrow = self.narrow_voters().await;
+        let found = self.core.ask(move |peer, _| {
+            let own = peer.this().member;
+            let others = narrow.into_iter().filter_map(|id| peer.member(id));
+            Vec::from_iter(others.map(|it| link(&own, &it, LinkFault::Narrow)))
+        });
+        found.await.unwrap_or_default()
+    }
+
+    async fn narrow_voters(&self) -> Vec<NodeId> {
         let test = |id| async move {
-            let fault = self.rpc.as_ref()?.examine(id, &[]).await.err();
-            let fault = fault.filter(|it| *it == LinkFault::Narrow)?;
-            let ends = self
-                .core
-                .ask(move |peer, _| (peer.this().member, peer.member(id)));
-            let (own, other) = ends.await.ok()?;
-            Some(link(&own, &other?, fault))
+            let fault = self.rpc.as_ref()?.examine(id, &[]).await.err()?;
+            (fault == LinkFault::Narrow).then_some(id)
         };
         let tests = Vec::from_iter(self.other_voters(None).await.into_iter().map(test));
         join_all(tests).await.into_iter().flatten().collect()

@@ -12,6 +12,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use dui_core::NodeId;
 use dui_managers::status::RaftStatus;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
@@ -40,6 +41,19 @@ impl Group {
     pub fn shuns_lead(&self) -> bool {
         let it = *lock(&self.handicap);
         !self.raft.is_leader() && (it.starved_since.is_some() || it.rests())
+    }
+
+    /// Hands over if this leader has no majority without these voters, whose links drop large
+    /// packets. Large requests then never reach it, so its log looks well.
+    #[doc(hidden)]
+    pub async fn leave_narrow_links(&self, narrow: &[NodeId]) {
+        let status = self.watch_status().status();
+        let rests = lock(&self.handicap).rests();
+        if status.leads && !rests && !status.can_decide(|id| !narrow.contains(&id)) {
+            lock(&self.handicap).gave_way = Some(Instant::now());
+            self.step_aside("the links of this manager drop large packets")
+                .await;
+        }
     }
 
     pub(super) async fn give_way(&self) {
