@@ -62,6 +62,11 @@ class Health(Story):
             revision = ward.put(worker, "key", LARGE)
             ward.shows(followers[0], "link_broken", leader, worker)
         self.assertEqual(lost, [])
+        with ward.locking(followers) as lost, faults.severed(leader, followers[0]):
+            lease = ward.node(leader).post("/v1/leases?ttl=12s")["id"]
+            eventually("more than a ttl has passed", lambda: lease not in str(ward.get(leader, "/v1/leases")))
+            revision = ward.put(followers[0], "key", LARGE)
+        self.assertEqual(lost, [])
         # Gossip still passes, so only the links can tell.
         with faults.dropping("streams", f'iifname "{worker.port}" meta l4proto tcp drop'):
             status, text = ward.node(worker).answer("GET", f"/v1/kv/key?index={revision + 9}&wait=5m")

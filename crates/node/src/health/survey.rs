@@ -21,6 +21,7 @@ use super::judge::GRACE;
 use crate::clock;
 use crate::event_loop::core_handle::HandleError;
 use crate::handle::Handle;
+use crate::limits::peer_port::Purpose;
 use crate::managers::LeaderStatus;
 use crate::rpc::{Caller, Service};
 
@@ -250,7 +251,11 @@ impl Handle {
     async fn report_of(&self, id: NodeId, limit: Duration) -> Result<Option<Report>, String> {
         let rpc = self.rpc.as_ref().ok_or("this node only diagnoses")?;
         if let via @ Some(_) = self.service.ways.via(id) {
-            let answer = tokio::time::timeout(limit, rpc.echo(id, via, &REQUEST)).await;
+            let answer = tokio::time::timeout(
+                limit,
+                rpc.echo(id, via.zip(Some(Purpose::Requests)), &REQUEST),
+            )
+            .await;
             return Ok(serde_json::from_slice(
                 &answer.ok().flatten().ok_or("the relay fails too")?,
             )

@@ -16,6 +16,7 @@ use crate::clock;
 use crate::consistent::Place;
 use crate::event_loop::core_handle::HandleError;
 use crate::handle::Handle;
+use crate::limits::peer_port::Purpose;
 use crate::rpc::{LinkFault, RpcClient};
 
 /// The leader follows a member from its first ring on, if it has room.
@@ -149,7 +150,8 @@ pub(crate) async fn ring(node: Handle, rpc: RpcClient) {
         sleep(ROUND + ROUND * (getrandom::u32().unwrap_or_default() % 1_000) / 500).await;
         let has_problem = health.borrow().iter().any(is_news);
         if let (Place::There(leader), true) = (place, has_problem) {
-            rpc.echo(leader, node.service.ways.via(leader), &RING).await;
+            let via = node.service.ways.via(leader).zip(Some(Purpose::Requests));
+            rpc.echo(leader, via, &RING).await;
         }
         tokio::select! {
             _ = timeout(RING_AGAIN, node.managers.replica.other_leader(Some(place))) => {}

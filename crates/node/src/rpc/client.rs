@@ -241,7 +241,7 @@ impl Shared {
         let failed = |what: &str| Unreached(format!("{to} at {address}: {what}"));
         let needed = to_manager && prover.demands();
         let wants_proof = needed || (to_manager && self.has_signed(to).await);
-        let (socket, mut sealing) = self.open(to, via, ends).await?;
+        let (socket, mut sealing) = self.open(to, via.zip(Some(purpose)), ends).await?;
         let hello = Hello {
             proof: prover.prove(&sealing, Side::Caller),
             wants_proof,
@@ -286,15 +286,16 @@ impl Shared {
     pub(super) async fn open(
         &self,
         to: NodeId,
-        via: Option<NodeId>,
+        via: Option<(NodeId, Purpose)>,
         ends: (SocketAddr, SocketAddr),
     ) -> Result<(TcpStream, Sealing), Unreached> {
-        let Some(via) = via else {
+        let Some((via, purpose)) = via else {
             return self.dial(to, ends).await;
         };
         let (socket, mut sealing) = self.dial(via, self.ends(via).await?).await?;
         let hello = Hello {
             body: to.to_bytes().into(),
+            purpose: purpose.into(),
             ..self.hello(via)
         };
         let is_said = say(&socket, &mut sealing, hello.frame(Kind::Relay))

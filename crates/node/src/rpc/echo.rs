@@ -13,6 +13,7 @@ use tokio::time::timeout;
 
 use super::client::RpcClient;
 use super::{Hello, Kind};
+use crate::limits::peer_port::Purpose;
 use crate::streams::{Sealing, hear, say};
 
 /// A jumbo frame.
@@ -35,7 +36,7 @@ impl RpcClient {
     pub(crate) async fn echo(
         &self,
         to: NodeId,
-        via: Option<NodeId>,
+        via: Option<(NodeId, Purpose)>,
         request: &[u8],
     ) -> Option<Vec<u8>> {
         self.exchange(to, via, request, PACKET_BYTES_MAX).await
@@ -56,7 +57,7 @@ impl RpcClient {
     async fn exchange(
         &self,
         to: NodeId,
-        via: Option<NodeId>,
+        via: Option<(NodeId, Purpose)>,
         request: &[u8],
         padding_max: u32,
     ) -> Option<Vec<u8>> {

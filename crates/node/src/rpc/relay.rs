@@ -9,23 +9,26 @@
 //! The handshake and the proofs are between the two ends, so the voter lends no right and gains none.
 //! The leader sees nothing new, and can be of an older release.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use dui_core::NodeId;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::copy_bidirectional;
 use tokio::net::TcpStream;
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
-use super::LINK_ACCEPTED;
+use super::{Hello, LINK_ACCEPTED};
 use crate::event_loop::core_handle::CoreHandle;
-use crate::limits::peer_port::PER_ADDRESS_MAX;
+use crate::limits::admission::Admitted;
+use crate::limits::peer_port::{KeptLink, PeerPort, Purpose};
 use crate::streams::{Sealing, connect, give_up_after, say};
 
-/// The leader limits the streams of this voter's address, and their rate. Raft needs the rest.
-const STREAMS_MAX: usize = PER_ADDRESS_MAX * 3 / 4;
+/// A port of this size keeps 48 links. The leader takes 64 streams of this voter's address, and
+/// limits their rate. Raft needs the rest.
+const PLACES: usize = 53;
 const SPACING: Duration = Duration::from_millis(25);
 const TURN_MAX: Duration = Duration::from_millis(1_500);
 /// A stream with an end that has vanished must give its place back.
@@ -33,14 +36,15 @@ const SILENT_MAX: Duration = Duration::from_secs(30);
 const KEEP_ALIVE: TcpKeepalive = TcpKeepalive::new().with_time(SILENT_MAX);
 
 pub(super) struct Relay {
-    places: Semaphore,
+    /// As at the leader's own port, nodes with leases come first.
+    places: PeerPort,
     turn: Mutex<()>,
 }
 
 impl Relay {
     pub(super) fn new() -> Self {
         Self {
-            places: Semaphore::new(STREAMS_MAX),
+            places: PeerPort::new(PLACES),
             turn: Mutex::default(),
         }
     }
@@ -49,11 +53,32 @@ impl Relay {
     pub(super) async fn carry(
         &self,
         core: &CoreHandle,
+        near: TcpStream,
+        sealing: Sealing,
+        hello: &Hello,
+    ) -> Option<()> {
+        let (_place, kept) = self.place(hello.purpose())?;
+        // An orderly end would pass for the answer of an older leader.
+        near.set_zero_linger().ok()?;
+        tokio::select! {
+            carried = self.copy(core, near, sealing, &hello.body) => carried,
+            () = kept.replaced.notified() => None,
+        }
+    }
+
+    fn place(&self, purpose: Purpose) -> Option<(Admitted, Arc<KeptLink>)> {
+        let place = self.places.admit(Ipv4Addr::LOCALHOST.into())?;
+        place.works();
+        Some((place, self.places.keep_link(purpose, false)?))
+    }
+
+    async fn copy(
+        &self,
+        core: &CoreHandle,
         mut near: TcpStream,
         mut sealing: Sealing,
         to: &[u8],
     ) -> Option<()> {
-        let _place = self.places.try_acquire().ok()?;
         let leader = leader_at(core, NodeId::from_slice(to)?).await?;
         let turn = timeout(TURN_MAX, self.turn.lock()).await.ok()?;
         sleep(SPACING).await;
@@ -65,11 +90,8 @@ impl Relay {
             SockRef::from(socket).set_tcp_keepalive(&KEEP_ALIVE).ok()?;
         }
         say(&near, &mut sealing, vec![LINK_ACCEPTED]).await.ok()?;
-        if copy_bidirectional(&mut near, &mut far).await.is_err() {
-            // An orderly end would pass for the answer of an older leader.
-            _ = near.set_zero_linger();
-        }
-        Some(())
+        copy_bidirectional(&mut near, &mut far).await.ok()?;
+        SockRef::from(&near).set_linger(None).ok()
     }
 }
 
@@ -81,4 +103,23 @@ async fn leader_at(core: &CoreHandle, id: NodeId) -> Option<SocketAddr> {
         peer.member(id).filter(|_| may_relay)
     });
     Some(found.await.ok()??.address)
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn nodes_without_leases_cannot_crowd_out_those_with_leases() {
+        let relay = Relay::new();
+        let mut others = Vec::from_iter(std::iter::from_fn(|| relay.place(Purpose::Requests)));
+        assert_eq!(others.len(), 43);
+        let holders = Vec::from_iter(std::iter::from_fn(|| {
+            others.retain(|it| it.1.replaced.notified().now_or_never().is_none());
+            relay.place(Purpose::Renewals)
+        }));
+        assert_eq!((holders.len(), others.len()), (48, 0));
+    }
 }

@@ -149,7 +149,7 @@ impl RpcServer {
                 }
                 Kind::Relay => {
                     self.relay
-                        .carry(&prover.core, socket, sealing, &hello.body)
+                        .carry(&prover.core, socket, sealing, &hello)
                         .await;
                     return;
                 }

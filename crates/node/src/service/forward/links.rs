@@ -98,6 +98,14 @@ impl Links {
         lock(&self.renewed_at).is_some_and(|at| at.elapsed() < LEASED_FOR)
     }
 
+    /// What a first link of this node is for.
+    pub(super) fn purpose(&self) -> Purpose {
+        match self.has_leases() {
+            true => Purpose::Renewals,
+            false => Purpose::Requests,
+        }
+    }
+
     /// The link to `to`, if it is open.
     pub(crate) fn open(&self, to: NodeId, method: Method) -> Option<Arc<Link>> {
         if method == Method::Renew {
@@ -143,11 +151,10 @@ impl Links {
         let start = || {
             let (stage, stages) = watch::channel(Stage::Connecting);
             let (rpc, replica) = (self.rpc.clone(), self.replica.clone());
-            let has_leases = self.has_leases();
             self.runtime.spawn(run(
                 rpc,
                 (replica, self.ways.clone()),
-                (key.0, has_leases),
+                (key.0, self.purpose()),
                 stage,
                 other,
             ));
@@ -165,16 +172,12 @@ fn key(to: NodeId, method: Method) -> Key {
 async fn run(
     rpc: Option<RpcClient>,
     (replica, ways): (Arc<Replica>, Arc<Ways>),
-    (to, has_leases): (NodeId, bool),
+    (to, purpose): (NodeId, Purpose),
     stage: watch::Sender<Stage>,
     other: Option<watch::Receiver<Stage>>,
 ) {
     let first = opened(other).await;
-    let purpose = match (&first, has_leases) {
-        (Some(_), _) => Purpose::Second,
-        (None, true) => Purpose::Renewals,
-        (None, false) => Purpose::Requests,
-    };
+    let purpose = first.as_ref().map_or(purpose, |_| Purpose::Second);
     let via = ways.via(to);
     let connecting = || connect(rpc.clone(), to, via, purpose);
     let greeted = match first.is_some() && via.is_some() {

@@ -24,7 +24,10 @@ pub(crate) async fn find_ways(node: Handle, rpc: RpcClient) {
             let Some(Place::There(leader)) = place else {
                 return std::future::pending().await;
             };
-            let echo = |via| async move { rpc.echo(leader, via, &[]).await.is_some() };
+            let purpose = Some(node.service.links.purpose());
+            let echo = |via: Option<NodeId>| async move {
+                rpc.echo(leader, via.zip(purpose), &[]).await.is_some()
+            };
             let found = ways
                 .search(leader, node.other_voters(Some(leader)).await, echo)
                 .await;
