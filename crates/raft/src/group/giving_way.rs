@@ -49,7 +49,9 @@ impl Group {
     pub async fn leave_narrow_links(&self, narrow: &[NodeId]) {
         let status = self.watch_status().status();
         let rests = lock(&self.handicap).rests();
-        if status.leads && !rests && !status.can_decide(|id| !narrow.contains(&id)) {
+        let is_narrow = status.leads && !status.can_decide(|id| !narrow.contains(&id));
+        lock(&self.handicap).is_narrow = is_narrow;
+        if is_narrow && !rests {
             lock(&self.handicap).gave_way = Some(Instant::now());
             self.step_aside("the links of this manager drop large packets")
                 .await;
@@ -81,7 +83,8 @@ impl Group {
             // Followers that do not answer at all may only have stalled for a moment.
             let halves = if is_alone || has_tried { 6 } else { 3 };
             let mut patience = self.network.append_timeout() * halves / 2;
-            if self.reports().iter().any(|it| it.1.is_starved.is_none()) {
+            let is_narrow = lock(&self.handicap).is_narrow;
+            if !is_narrow && self.reports().iter().any(|it| it.1.is_starved.is_none()) {
                 // An older manager does not say that it waits for its disk.
                 patience = patience.max(SYNCING_MAX);
             }
