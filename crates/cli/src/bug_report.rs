@@ -6,6 +6,7 @@ use std::path::Path;
 
 use dui::files::save::save;
 use dui_client::{Client, Code, Diagnosis};
+use dui_node::health::TOP;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde::Serialize;
@@ -14,9 +15,6 @@ use crate::failure::Failure;
 use crate::settings::{Loaded, for_report};
 use crate::text::Text;
 use crate::version::version;
-
-/// In the cause of a condition, this comes before the name of a client or a prefix.
-const TOP: &str = "; top: ";
 
 /// The text of each file, by its path.
 #[derive(Default)]

@@ -90,7 +90,13 @@ async fn download(
 async fn save(client: &Client, path: &Path) -> Result<Text, Failure> {
     let file = path.display();
     let failed = |error: io::Error| {
-        Failure::failed(format!("cannot write {file}: {error}; nothing was changed"))
+        let hint = match error.kind() {
+            io::ErrorKind::InvalidInput => "; pass \"-\" to write to stdout",
+            _ => "",
+        };
+        Failure::failed(format!(
+            "cannot write {file}: {error}{hint}; nothing was changed"
+        ))
     };
     let mut draft = Draft::new(path).map_err(failed)?;
     let title = download(client, |piece| draft.write(piece).map_err(failed)).await?;

@@ -35,8 +35,8 @@ impl Draft {
         // the device with a regular file.
         match fs::metadata(file) {
             Ok(there) if !there.file_type().is_file() => {
-                let what = "it is not a regular file; pass \"-\" to write to stdout";
-                return Err(io::Error::other(what));
+                let what = "it is not a regular file";
+                return Err(io::Error::new(io::ErrorKind::InvalidInput, what));
             }
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}

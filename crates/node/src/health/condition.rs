@@ -8,7 +8,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 /// In a cause, this comes before the first row of `dui top`.
-pub(super) const TOP: &str = "; top: ";
+#[doc(hidden)]
+pub const TOP: &str = "; top: ";
 
 /// The health of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

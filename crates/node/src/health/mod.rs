@@ -29,7 +29,7 @@ mod tests;
 mod visits;
 mod watch;
 
-pub use condition::{CONDITIONS, Condition, Health, Severity, StoreUse};
+pub use condition::{CONDITIONS, Condition, Health, Severity, StoreUse, TOP};
 #[doc(hidden)]
 pub use duty::{Duty, Task};
 pub(crate) use judge::is_nearly_full;
