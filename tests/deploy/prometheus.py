@@ -56,12 +56,13 @@ def main(show):
     slow = next(node for node in cluster.live if node.id != leader)
     strace = delay_syncs(show, slow.process)
     fill(first)
+    first.answer("PUT", "/v1/agent/service/register", b'{"Name": "web", "Port": 80, "Check": {"TTL": "1s"}}')
     other = show.cluster(name="other", data=True)
     stray = other.start("--discovery", "none", slot=MANAGERS, bind="127.0.9.1", role="manager")
     other.wait("the other cluster has a leader", other.leader, 30)
     scrape(targets, [*cluster.live, stray])
     began = time.monotonic()
-    for alert in ("DuiTwoLeaders", "DuiEntriesFull", "DuiDiskSlow"):
+    for alert in ("DuiTwoLeaders", "DuiEntriesFull", "DuiDiskSlow", "DuiServiceDown"):
         fires(show, alert, began, MINUTE_S_MAX, meanwhile=lambda: load([slow], 1))
     strace.signal(lab.signal.SIGINT)
     strace.wait(10)
@@ -76,6 +77,7 @@ def main(show):
     fires(show, "DuiMemberFailed", time.monotonic(), MINUTE_S_MAX)
     kill(cluster, next(node for node in cluster.live if node.id == leader))
     fires(show, "DuiNoLeader", time.monotonic(), NO_LEADER_S_MAX)
+    fires(show, "DuiUnhealthy", began, 5 * MINUTE_S_MAX)
     show.must("DuiTwoLeaders" not in alerts(), "DuiTwoLeaders has ended with its cause")
 
 
@@ -221,4 +223,5 @@ if __name__ == "__main__":
         "promtool finds nothing wrong in the metrics and the alerts",
         f"every query of the dashboard has data from {MANAGERS} nodes",
         f"no alert without its cause; with it, each fires within {MINUTE_S_MAX} s, and DuiNoLeader within {NO_LEADER_S_MAX} s",
+        f"DuiUnhealthy, which waits for five minutes, within {5 * MINUTE_S_MAX} s",
     ])

@@ -60,13 +60,13 @@ def catalog(ward, host, leader):
     return found | {"no renewal": lambda: unrenewed(host)}
 
 
-def untruths(ward, victims, failing):
-    """What is wrong with the verdicts while these probes fail."""
+def untruths(ward, victims, failing, lie=None):
+    """What is wrong with the verdicts while these probes fail. `lie` replaces a part of each verdict."""
     for observer in set(ward.hosts) - victims:
         # A manager with a wrong clock can have spoiled the certificate of a sound host.
         if any(it.host is observer and it.attempt is probes.verify_tls and it.failing_s for it in ward.probes):
             continue
-        status = ward.status(observer)
+        status = ward.status(observer) | (lie or {})
         text = " ".join(it["node"] + " " + it["cause"] for it in status["conditions"] if it["severity"] != "info")
         for probe in failing:
             # If sound hosts fail too, the verdict may name the cause instead of each host that suffers.
@@ -105,6 +105,7 @@ def episode(show, ward, chance, kinds):
             if failing := [it for it in ward.probes if it.failing_s >= FAILING_S]:
                 seen.update(failing)
                 wrong.update(untruths(ward, set(victims), failing))
+                ward.lies = [it for it in ward.lies if not any(untruths(ward, set(victims), failing, it))]
     what = "; ".join(victims.values())
     show.must(not wrong, f"{what}: {len(seen)} probes fail, and the verdict tells" + lab.listed(sorted(wrong)))
     took = heal(ward)
@@ -135,7 +136,7 @@ def play(show, minutes):
         ward.begin()
         for host in hosts:
             ward.succeed(host, "service", "register", "web", "--port", "80")
-        ward.probes = probes.start(ward)
+        ward.probes, ward.lies = probes.start(ward), [{"verdict": "healthy"}, {"conditions": []}]
         heal(ward)
         kinds = sorted({kind for host in hosts for kind in catalog(ward, host, None)})
         end, left, seen = time.monotonic() + minutes * 60, [], set()
@@ -146,6 +147,7 @@ def play(show, minutes):
             del left[:count]
         for probe in ward.probes:
             probe.over.set()
+        show.must(not ward.lies, "the check finds a planted verdict that is healthy, and one that names no host")
         show.must(seen, f"these probes have put the verdict to the test: {sorted(seen)}")
 
 
