@@ -46,6 +46,12 @@ type APIToken struct {
 	Token string `json:"token"`
 	// Only when it is made: the secret with the way to the cluster, for dui context add.
 	Context string `json:"context"`
+	// The prefixes that it may only read. An empty one stands for all keys.
+	ReadPrefixes []string `json:"read_prefixes,omitempty"`
+	// The services that it may only look up. * stands for all.
+	ReadServices []string `json:"read_services,omitempty"`
+	// The limit for the consistent entries with its prefixes. 0 if it has none.
+	QuotaBytes uint64 `json:"quota_bytes,omitempty"`
 }
 
 // TokenList is the tokens that the cluster keeps.
@@ -133,6 +139,21 @@ type NewToken struct {
 	TTL time.Duration `json:"-"`
 }
 
+// TokenOptions are further properties of a new token. Name the fields that you set,
+// because more may come.
+type TokenOptions struct {
+	// ReadPrefixes are prefixes that it may only read. An empty one stands for all keys.
+	ReadPrefixes []string `json:"read_prefixes,omitempty"`
+	// ReadServices are services that it may only look up. * stands for all.
+	ReadServices []string `json:"read_services,omitempty"`
+	// Certificate is a client certificate whose issuer has the common name "dui token", as
+	// PEM. It stands for the token, which then has no secret.
+	Certificate string `json:"certificate,omitempty"`
+	// QuotaBytes limits the size of the consistent entries with its prefixes. It needs the
+	// role write.
+	QuotaBytes uint64 `json:"quota_bytes,omitempty"`
+}
+
 // NewInvitation is the request for an invitation.
 type NewInvitation struct {
 	// Role is manager, or by default worker.
@@ -152,10 +173,16 @@ func (c *Client) Protection(ctx context.Context) (Protection, error) {
 
 // CreateToken makes a token that all nodes accept. The request is never repeated.
 func (c *Client) CreateToken(ctx context.Context, wanted NewToken) (APIToken, error) {
+	return c.CreateTokenWith(ctx, wanted, TokenOptions{})
+}
+
+// CreateTokenWith is like CreateToken, with further properties.
+func (c *Client) CreateTokenWith(ctx context.Context, wanted NewToken, options TokenOptions) (APIToken, error) {
 	return create[APIToken](ctx, c, "/v1/tokens", struct {
 		NewToken
+		TokenOptions
 		TTL string `json:"ttl,omitempty"`
-	}{wanted, lifetime(wanted.TTL)})
+	}{wanted, options, lifetime(wanted.TTL)})
 }
 
 // Tokens returns the tokens that the cluster keeps.
@@ -194,6 +221,11 @@ func (c *Client) Hosts(ctx context.Context) (HostList, error) {
 // Expel shuts a host out, and begins a change of the cluster key.
 func (c *Client) Expel(ctx context.Context, idOrName string) (Expulsion, error) {
 	return operate[Expulsion](ctx, c, memberPath(idOrName, "/expel"))
+}
+
+// RotateKey begins a change of the cluster key. Rollout shows when it is done.
+func (c *Client) RotateKey(ctx context.Context) (Rollout, error) {
+	return operate[Rollout](ctx, c, "/v1/keys/rotate")
 }
 
 // Rollout returns how far the latest change of the tokens or of the cluster key has come.

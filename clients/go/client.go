@@ -43,6 +43,8 @@ type Client struct {
 	timeout time.Duration
 	token   string
 	ids     *requestIDs
+	// Nil unless the token came from a file.
+	tokenFile *tokenFile
 }
 
 // New returns a client of the nodes at these addresses. At least one is needed. An
@@ -52,17 +54,18 @@ func New(addresses ...string) (*Client, error) {
 	if len(addresses) == 0 {
 		return nil, &Error{Kind: BadAddress, Why: "give at least one"}
 	}
-	var bases []string
+	var bases, secured []string
 	for _, address := range addresses {
 		base, err := baseURL(address)
 		if err != nil {
 			return nil, err
 		}
 		bases = append(bases, base)
+		secured = append(secured, securedURL(address, base))
 	}
 	return &Client{
 		http:    newHTTP(nil),
-		nodes:   newNodes(bases),
+		nodes:   newNodes(bases, secured),
 		timeout: DefaultTimeout,
 		ids:     new(requestIDs),
 	}, nil
@@ -82,7 +85,7 @@ func (c *Client) WithTimeout(timeout time.Duration) *Client {
 // be used without changes.
 func (c *Client) WithToken(token string) *Client {
 	other := *c
-	other.token = strings.TrimSpace(token)
+	other.token, other.tokenFile = strings.TrimSpace(token), nil
 	return &other
 }
 
@@ -266,10 +269,17 @@ func do[T any](ctx context.Context, c *Client, request call, timeout time.Durati
 }
 
 func once[T any](ctx context.Context, c *Client, request call, address string, timeout time.Duration) (T, error) {
+	// A revocation can end a long wait, so each token gets the whole time.
+	return authorized(ctx, c, func(token string) (T, error) {
+		return onceWith[T](ctx, c, token, request, address, timeout)
+	})
+}
+
+func onceWith[T any](ctx context.Context, c *Client, token string, request call, address string, timeout time.Duration) (T, error) {
 	within, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var answer T
-	response, err := c.send(within, request, address, timeout)
+	response, err := c.sendWith(within, token, request, address, timeout)
 	if err != nil {
 		return answer, err
 	}
@@ -290,6 +300,12 @@ func once[T any](ctx context.Context, c *Client, request call, address string, t
 // send returns the response if its status is a success. Otherwise it returns the
 // problem as an error. The caller closes the body.
 func (c *Client) send(ctx context.Context, request call, address string, timeout time.Duration) (*http.Response, error) {
+	return authorized(ctx, c, func(token string) (*http.Response, error) {
+		return c.sendWith(ctx, token, request, address, timeout)
+	})
+}
+
+func (c *Client) sendWith(ctx context.Context, token string, request call, address string, timeout time.Duration) (*http.Response, error) {
 	out, err := http.NewRequestWithContext(ctx, request.method, address+request.path, bytes.NewReader(request.body))
 	if err != nil {
 		return nil, &Error{Kind: BadAddress, Address: address, Why: err.Error(), err: err}
@@ -300,8 +316,8 @@ func (c *Client) send(ctx context.Context, request call, address string, timeout
 	for name, value := range request.headers {
 		out.Header.Set(name, value)
 	}
-	if c.token != "" {
-		out.Header.Set("Authorization", "Bearer "+c.token)
+	if token != "" {
+		out.Header.Set("Authorization", "Bearer "+token)
 	}
 	response, err := c.http.Do(out)
 	if err != nil {

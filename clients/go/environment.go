@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 )
@@ -19,8 +20,8 @@ const fileBytesMax = 4 << 20
 //
 //   - DUI_ADDR: addresses, separated by commas and tried in this order. Default 127.0.0.1.
 //   - DUI_CLIENT_PORT: the port of an address that has none. Default 7777.
-//   - DUI_TOKEN, or else DUI_TOKEN_FILE: the token.
-//   - DUI_CA_FILE: the authority of nodes at https:// addresses.
+//   - DUI_TOKEN, or else DUI_TOKEN_FILE: the token. If a node refuses it, the file is read again.
+//   - DUI_CA_FILE: the authority of the nodes; see WithCAFile.
 //   - DUI_CLIENT_CERT and DUI_CLIENT_KEY: the files of a client certificate.
 func FromEnv() (*Client, error) {
 	client, err := New(addressesOfEnv()...)
@@ -47,10 +48,13 @@ func FromEnv() (*Client, error) {
 		if token, err = tokenOfFile(path); err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
+		if absolute, err := filepath.Abs(path); err == nil {
+			path = absolute
+		}
+		client.tokenFile = &tokenFile{path: path}
 	}
-	client = client.WithToken(token)
-	isInvalid := func(r rune) bool { return r <= ' ' || r > '~' }
-	if token != "" && (client.token == "" || strings.IndexFunc(client.token, isInvalid) >= 0) {
+	client.token = strings.TrimSpace(token)
+	if token != "" && !isToken(client.token) {
 		return nil, fmt.Errorf(`%s: the token is empty, or has invalid characters: use a token from "dui token generate"`, name)
 	}
 	return client, nil

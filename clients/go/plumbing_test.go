@@ -6,6 +6,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -277,4 +280,139 @@ func TestTokensAndHostsOfAProtectedClusterComeAndGo(t *testing.T) {
 	startBy(t, "join", cluster, "bo", append(flags, t.TempDir(), invitation.Token)...)
 	prints(t, "1", must(client.RevokeInvitation(ctx, invitation.ID)).Used)
 	prints(t, invitation.ID, must(client.Expel(ctx, "bo")).Expelled[0].Invitation)
+}
+
+// startProtected starts a cluster of "dui init". It returns an admin's client, and a function
+// that makes a client with another token file.
+func startProtected(t *testing.T) (*Client, func(file string) *Client) {
+	home := t.TempDir()
+	ann := startBy(t, "init", newCluster(), "ann", "--bind", "127.0.0.1", "--discovery", "none", "--data-dir", home)
+	connect := func(file string) *Client {
+		return must(fromEnv(t, "DUI_ADDR=https://"+ann.client, "DUI_CA_FILE="+home+"/ca.pem", "DUI_TOKEN_FILE="+file))
+	}
+	admin := connect(home + "/local.token")
+	eventually(t, "the first host is listed", func() bool { list, _ := admin.Hosts(soon(t)); return len(list.Hosts) == 1 })
+	return admin, connect
+}
+
+func TestARefusedRequestIsRepeatedOnceIfTheFileHasAnotherToken(t *testing.T) {
+	sent := make(chan string, 10)
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		sent <- strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ") + string(must(io.ReadAll(r.Body)))
+		http.Error(w, `{"status":401,"code":"wrong_token"}`, http.StatusUnauthorized)
+	}))
+	defer node.Close()
+	sends := func(client *Client, want string) {
+		t.Helper()
+		_, err := client.Publish(soon(t), "e", []byte("!"))
+		told := ""
+		for len(sent) > 0 {
+			told += <-sent
+		}
+		prints(t, "wrong_token "+want, CodeOf(err), told)
+	}
+	file := filepath.Join(t.TempDir(), "token")
+	must(0, os.WriteFile(file, []byte("a"), 0o600))
+	client := must(fromEnv(t, "DUI_ADDR="+node.URL, "DUI_TOKEN_FILE="+file))
+	sends(client.WithToken("own"), "own!")
+	sends(must(fromEnv(t, "DUI_ADDR="+node.URL, "DUI_TOKEN_FILE="+file, "DUI_TOKEN=own")), "own!")
+	for _, it := range [][2]string{{"a", "a!"}, {"b", "a!b!"}, {"", "b!"}, {"two words", "b!"}} {
+		must(0, os.WriteFile(file, []byte(it[0]), 0o600))
+		sends(client.WithTimeout(time.Minute), it[1])
+	}
+	must(0, os.Remove(file))
+	sends(client, "b!")
+	must(0, syscall.Mkfifo(file, 0o600))
+	sends(client, "b!")
+}
+
+type transportFunc func(*http.Request) (*http.Response, error)
+
+func (f transportFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+
+func TestAWaitWithAnotherTokenHasItsWholeTime(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "token")
+	must(0, os.WriteFile(file, []byte("a"), 0o600))
+	client := must(fromEnv(t, "DUI_TOKEN_FILE="+file))
+	must(0, os.WriteFile(file, []byte("b"), 0o600))
+	var ends []time.Time
+	client.http.Transport = transportFunc(func(r *http.Request) (*http.Response, error) {
+		end, _ := r.Context().Deadline()
+		ends = append(ends, end)
+		return &http.Response{StatusCode: 401, Body: io.NopCloser(strings.NewReader(`{"status":401,"code":"wrong_token"}`))}, nil
+	})
+	if _, err := client.NextQuery(soon(t), "q", time.Second); len(ends) != 2 || !ends[1].After(ends[0]) {
+		t.Fatal(ends, err)
+	}
+}
+
+func TestAllWorkGoesOnWithAnotherToken(t *testing.T) {
+	admin, connect := startProtected(t)
+	ctx, file := soon(t), filepath.Join(t.TempDir(), "token")
+	save := func(name string) {
+		must(0, os.WriteFile(file, []byte(must(admin.CreateToken(ctx, NewToken{Name: name, Role: "write"})).Token), 0o600))
+	}
+	save("old")
+	eventually(t, "instances are known", func() bool { _, err := admin.Services(ctx, ServiceQuery{}); return err == nil })
+	// Each has its own client, so each must notice the change itself.
+	stop, done := func(error) bool { return false }, make(chan error, 2)
+	waiter, answerer := connect(file), connect(file)
+	go func() {
+		query, err := answerer.NextQuery(ctx, "q", time.Minute)
+		if err == nil {
+			err = answerer.AnswerQuery(ctx, query.ID, nil)
+		}
+		done <- err
+	}()
+	held := must(connect(file).Lock(ctx, "l", &LockOptions{TTL: 4 * time.Second}))
+	go func() {
+		lock, err := waiter.Lock(ctx, "l", nil)
+		if err == nil {
+			err = lock.Release(ctx)
+		}
+		done <- err
+	}()
+	leads := must(connect(file).Campaign(ctx, "e", []byte("1"), nil))
+	leaders := connect(file).Observe(ctx, "e", stop)
+	<-leaders
+	keys := connect(file).FollowConsistent(ctx, "k", stop)
+	expect(t, keys, "complete")
+	instances := connect(file).FollowServices(ctx, ServiceQuery{Name: "db"}, stop)
+	expect(t, instances, "complete")
+	defer must(connect(file).KeepInstance(ctx, Registration{Name: "web", Port: 1})).Close()
+	eventually(t, "it waits", func() bool { return must(admin.Locks(ctx))[0].WaitingCount == 1 })
+
+	save("new")
+	must(admin.RevokeToken(ctx, "old"))
+	write(t, admin, "+k")
+	expect(t, keys, "+k")
+	must(admin.Register(ctx, Registration{Name: "db", Port: 1}))
+	expect(t, instances, "+db-1")
+	must(0, leads.Proclaim(ctx, []byte("2")))
+	prints(t, "2 <nil>", string((<-leaders).Value), leads.Resign(ctx))
+	prints(t, "1 <nil>", len(must(admin.Query(ctx, "q", nil, nil)).Answers), <-done)
+	before := must(admin.Lease(ctx, held.Lease)).RemainingMillis
+	eventually(t, "the lock is renewed", func() bool {
+		last := before
+		before = must(admin.Lease(ctx, held.Lease)).RemainingMillis
+		return before > last
+	})
+	eventually(t, "the instance is back", func() bool {
+		return len(must(admin.Services(ctx, ServiceQuery{Name: "web"})).Instances) == 1
+	})
+	prints(t, "false 0", held.kept.isLost(), len(done))
+	prints(t, "<nil> <nil>", held.Release(ctx), <-done)
+}
+
+func TestATokenOnlyReadsSomeThingsAndTheClusterKeyChanges(t *testing.T) {
+	admin, _ := startProtected(t)
+	ctx, wanted := soon(t), NewToken{Name: "app", Role: "write", Prefixes: []string{"a/"}}
+	_, err := admin.CreateTokenWith(ctx, wanted, TokenOptions{Certificate: "none"})
+	prints(t, "true", strings.Contains(fmt.Sprint(err), "certificate: expected"))
+	options := TokenOptions{ReadPrefixes: []string{"b/"}, ReadServices: []string{"*"}, QuotaBytes: 1 << 20}
+	token := must(admin.CreateTokenWith(ctx, wanted, options))
+	prints(t, "[b/] [*] 1048576", token.ReadPrefixes, token.ReadServices, token.QuotaBytes)
+	rights := must(admin.WithToken(token.Token).Rights(ctx))
+	prints(t, "[*] [] []", rights.ReadServices, rights.ReadShared, rights.WriteShared)
+	prints(t, "true", must(admin.RotateKey(ctx)).StepsLeft > 0)
 }

@@ -24,10 +24,12 @@ const repeatMax = 5 * time.Minute
 type nodes struct {
 	bases   []string
 	current atomic.Int64
+	// The bases for a client with a CA.
+	secured []string
 }
 
-func newNodes(bases []string) *nodes {
-	all := &nodes{bases: bases}
+func newNodes(bases, secured []string) *nodes {
+	all := &nodes{bases: bases, secured: secured}
 	// Different clients of the same nodes begin with different nodes.
 	all.current.Store(int64(chance() * float64(len(bases))))
 	return all

@@ -13,6 +13,14 @@ type Rights struct {
 	Read []KeyRange `json:"read"`
 	// Write has the keys that the client may write.
 	Write []KeyRange `json:"write"`
+	// Services has the services that the client's token names.
+	Services []string `json:"services,omitempty"`
+	// ReadServices has the services that it may only look up.
+	ReadServices []string `json:"read_services,omitempty"`
+	// ReadShared and WriteShared have the shared entries that this node lets the client
+	// read and write, but only if they differ from Read and Write.
+	ReadShared  []KeyRange `json:"read_shared,omitempty"`
+	WriteShared []KeyRange `json:"write_shared,omitempty"`
 }
 
 // KeyRange is the keys from From up to To, without To itself.

@@ -57,5 +57,9 @@ func TestAClientLearnsItsRights(t *testing.T) {
 	auth(t, ann, "enable", fields{})
 	app := nobody.WithToken(auth(t, ann, "authenticate", fields{"name": "app", "password": "secret"}))
 	own := KeyRange{From: "app/", To: text("app0"), Prefix: text("app/")}
-	expect(app, Rights{Name: text("app"), Role: "write", Read: []KeyRange{own, {From: "m"}}, Write: []KeyRange{own}})
+	// The roles of etcd do not limit shared entries.
+	expect(app, Rights{
+		Name: text("app"), Role: "write", Read: []KeyRange{own, {From: "m"}}, Write: []KeyRange{own},
+		ReadShared: everything, WriteShared: everything,
+	})
 }

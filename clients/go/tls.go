@@ -12,15 +12,32 @@ import (
 )
 
 // WithTLSConfig returns a client with this configuration for nodes at https://
-// addresses. It has its own connections.
+// addresses. It has its own connections. If the configuration has RootCAs, an address
+// without a scheme uses TLS, unless it is on loopback.
 func (c *Client) WithTLSConfig(config *tls.Config) *Client {
 	other := *c
 	other.http = newHTTP(config)
+	if config != nil && config.RootCAs != nil {
+		other.nodes = newNodes(c.nodes.secured, c.nodes.secured)
+		other.nodes.current.Store(c.nodes.current.Load())
+	}
 	return &other
 }
 
+// securedURL returns the base URL for a client with a CA, whose token must not cross a
+// network in clear.
+func securedURL(given, base string) string {
+	place := strings.TrimPrefix(base, "http://")
+	host, _, _ := net.SplitHostPort(place)
+	if strings.Contains(given, "://") || net.ParseIP(host).IsLoopback() {
+		return base
+	}
+	return "https://" + place
+}
+
 // WithCAFile returns a client that accepts a node only if one of the authorities in
-// this PEM file has signed its certificate. It has its own connections.
+// this PEM file has signed its certificate. It has its own connections. An address
+// without a scheme then uses TLS, unless it is on loopback.
 func (c *Client) WithCAFile(path string) (*Client, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {

@@ -85,3 +85,17 @@ func TestAPortWithoutTLSIsNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestWithACAOnlyLoopbackIsPlainByDefault(t *testing.T) {
+	ca := selfSigned(t)("ca.pem")
+	for given, base := range map[string]string{
+		"a.example:1": "https://a.example:1", "[fd00::7]:1": "https://[fd00::7]:1",
+		"http://a.example:1": "http://a.example:1", "https://localhost:1": "https://localhost:1",
+		"localhost:1": "http://127.0.0.1:1", "127.0.0.2:1": "http://127.0.0.2:1", "[::1]:1": "http://[::1]:1",
+	} {
+		first := must(New(given))
+		prints(t, base, must(first.WithCAFile(ca)).Address())
+		prints(t, must(baseURL(given)), first.WithTLSConfig(nil).Address())
+		prints(t, base, must(fromEnv(t, "DUI_ADDR="+given+",b:1", "DUI_CA_FILE="+ca)).Address())
+	}
+}

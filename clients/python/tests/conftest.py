@@ -87,10 +87,10 @@ def connect(request):
 def from_env(monkeypatch):
     """Makes a client from only these variables."""
 
-    def make(**variables):
+    def make(kind=dui.Client, **variables):
         with monkeypatch.context() as patch:
             patch.setattr(os, "environ", {name: str(value) for name, value in variables.items()})
-            return dui.Client.from_env()
+            return kind.from_env()
 
     return make
 

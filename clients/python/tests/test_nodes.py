@@ -232,7 +232,10 @@ def test_a_client_learns_its_rights(start_led, connect):
     auth("enable")
     app = connect(ann.client, token=auth("authenticate", name="app", password="secret")["token"])
     own = dui.KeyRange("app/", "app0", "app/")
-    assert app.rights() == dui.Rights("app", "write", [own, dui.KeyRange("m", None)], [own])
+    # The roles of etcd do not limit shared entries.
+    assert app.rights() == dui.Rights(
+        "app", "write", [own, dui.KeyRange("m", None)], [own], read_shared=everything, write_shared=everything
+    )
 
 
 def test_the_leader_is_known_everywhere_and_moves(start_cluster, connect):

@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import pathlib
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import dui
 import pytest
 from cluster import eventually
 from dui.lock import may_pass
+from dui.waiting import now
 from impostor import Impostor
 
 
@@ -244,3 +247,108 @@ def test_tokens_and_hosts_of_a_protected_cluster_come_and_go(start: Any, from_en
         start(cluster, "bo", *flags, tmp_path / "bo", invitation.token, command="join")
         assert client.revoke_invitation(invitation.id).used == 1
         assert [it.invitation for it in client.expel("bo").expelled] == [invitation.id]
+
+
+@pytest.fixture
+def protected(start: Any, from_env: Any, tmp_path: pathlib.Path) -> Any:
+    """An admin's client of a cluster of `dui init`."""
+    home = tmp_path / "ann"
+    ann = start(new_cluster(), "ann", "--bind", "127.0.0.1", "--discovery", "none", "--data-dir", home, command="init")
+    with from_env(
+        DUI_ADDR=f"https://{ann.client}", DUI_CA_FILE=home / "ca.pem", DUI_TOKEN_FILE=home / "local.token"
+    ) as admin:
+        eventually("the first host is listed", lambda: served(admin.hosts).hosts)
+        yield admin
+
+
+def test_a_token_only_reads_some_things_and_the_cluster_key_changes(protected: Any, tmp_path: pathlib.Path) -> None:
+    token = protected.create_token(
+        "app", "write", prefixes=["a/"], read_prefixes=["b/"], read_services=["*"], quota_bytes=1 << 20
+    )
+    assert (token.read_prefixes, token.read_services, token.quota_bytes) == (["b/"], ["*"], 1 << 20)
+    with dui.Client(protected.address, token=token.token, ca_file=str(tmp_path / "ann/ca.pem")) as app:
+        rights = app.rights()
+    assert (rights.read_services, rights.read_shared, rights.write_shared) == (["*"], [], [])
+    with pytest.raises(dui.Problem, match="certificate: expected"):
+        protected.create_token("other", "read", certificate="none")
+    assert protected.rotate_key().steps_left > 0
+
+
+def test_a_refused_request_is_repeated_once_if_the_file_has_another_token(
+    from_env: Any, tmp_path: pathlib.Path
+) -> None:
+    def sent(client: dui.Client) -> list[str]:
+        node.requests.clear()
+        with pytest.raises(dui.Problem):
+            client.publish("e")
+        return [it[3]["authorization"].removeprefix("Bearer ") for it in node.requests]
+
+    file = tmp_path / "token"
+    file.write_text("a")
+    with (
+        Impostor(401, b'{"type":"","title":"","detail":"","status":401,"code":"wrong_token"}') as node,
+        from_env(DUI_ADDR=node.address, DUI_TOKEN_FILE=file) as client,
+        from_env(DUI_ADDR=node.address, DUI_TOKEN_FILE=file, DUI_TOKEN="own") as fixed,
+    ):
+        assert sent(fixed) == ["own"]
+        for saved, tokens in [("a", ["a"]), ("b", ["a", "b"]), ("", ["b"]), ("two words", ["b"])]:
+            file.write_text(saved)
+            assert sent(client) == tokens
+        file.unlink()
+        assert sent(client) == ["b"]
+        os.mkfifo(file)
+        assert sent(client) == ["b"]
+
+
+@pytest.mark.parametrize("kind", [dui.Client, dui.AsyncClient])
+def test_all_work_goes_on_with_another_token(kind: Any, protected: Any, from_env: Any, tmp_path: pathlib.Path) -> None:
+    admin, file, clients = protected, tmp_path / "token", []
+
+    def own() -> Any:
+        """Each has its own client, so each must notice the change itself."""
+        clients.append(from_env(kind, DUI_ADDR=admin.address, DUI_CA_FILE=tmp_path / "ann/ca.pem", DUI_TOKEN_FILE=file))
+        return clients[-1]
+
+    def begin(method: Any, *args: Any, **options: Any) -> Any:
+        is_blocking = kind is dui.Client
+        return asyncio.ensure_future(
+            asyncio.to_thread(method, *args, **options) if is_blocking else method(*args, **options)
+        )
+
+    def step(stream: Any) -> Any:
+        return begin(stream.__next__ if kind is dui.Client else stream.__anext__)
+
+    async def story() -> None:
+        asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(16))
+        file.write_text(admin.create_token("old", "write").token)
+        answerer = own()
+        query = begin(answerer.next_query, "q", 60)
+        held, leads = await begin(own().lock, "l", ttl=4), await begin(own().campaign, "e", "1")
+        streams = own().observe("e"), own().follow_consistent("k"), own().follow_services("db")
+        await asyncio.gather(*map(step, streams))
+        leader, key, instance = map(step, streams)
+        await begin(own().keep_instance, dui.Registration("web", 1))
+        waiter = begin(own().lock, "l")
+        await asyncio.to_thread(eventually, "it waits", lambda: admin.locks()[0].waiting_count)
+
+        file.write_text(admin.create_token("new", "write").token)
+        admin.revoke_token("old")
+        revoked = now()
+        write(admin, "+k")
+        admin.register(dui.Registration("db", 1))
+        await begin(leads.proclaim, "2")
+        assert ((await leader).value, (await key).item.key, (await instance).item.id) == (b"2", "k", "db-1")
+        result = asyncio.ensure_future(asyncio.to_thread(admin.query, "q"))
+        await begin(answerer.answer_query, (await query).id, "")
+        assert (await result).answers
+        await asyncio.to_thread(eventually, "the lock is renewed", lambda: held._kept._ends > revoked + 4)
+        await asyncio.to_thread(eventually, "the instance is back", lambda: admin.services("web").instances)
+        assert held.is_certain and not waiter.done()
+        await begin(held.release)
+        await begin((await waiter).release)
+        await begin(leads.resign)
+        for each in [*streams, *clients]:
+            await begin(each.close if kind is dui.Client else each.aclose)
+
+    served(admin.services)
+    asyncio.run(story())

@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+from typing import Any
 
 import pytest
 from cluster import binary
@@ -58,3 +59,13 @@ def test_a_port_without_tls_is_named(start, connect):
     ann = start(f"py-plain-{os.getpid()}", "ann")
     with pytest.raises(dui.Untrusted, match="http://"):
         connect(f"https://{ann.client}").this()
+
+
+def test_with_a_ca_only_loopback_is_plain_by_default(connect: Any, self_signed: Any) -> None:
+    ca_file = str(self_signed() / "ca.pem")
+    for given, base in {
+        "a.example:1": "https://a.example:1", "[fd00::7]:1": "https://[fd00::7]:1",
+        "http://a.example:1": "http://a.example:1", "https://localhost:1": "https://localhost:1",
+        "localhost:1": "http://127.0.0.1:1", "127.0.0.2:1": "http://127.0.0.2:1", "[::1]:1": "http://[::1]:1",
+    }.items():  # fmt: skip
+        assert connect(given, ca_file=ca_file).address == base

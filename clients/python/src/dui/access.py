@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Literal, Optional
 
@@ -70,6 +70,12 @@ class ApiToken:
     """Only when it is made: the secret."""
     context: Optional[str] = None
     """Only when it is made: the secret with the way to the cluster, for `dui context add`."""
+    read_prefixes: list[str] = field(default_factory=list)
+    """The prefixes that it may only read. An empty one stands for all keys."""
+    read_services: list[str] = field(default_factory=list)
+    """The services that it may only look up. `*` stands for all."""
+    quota_bytes: Optional[int] = None
+    """The limit for the consistent entries with its prefixes."""
 
 
 @dataclass(frozen=True)
@@ -174,15 +180,24 @@ class Access(Asking):
         prefixes: Optional[list[str]] = None,
         services: Optional[list[str]] = None,
         ttl: Optional[float] = None,
+        read_prefixes: Optional[list[str]] = None,
+        read_services: Optional[list[str]] = None,
+        certificate: Optional[str] = None,
+        quota_bytes: Optional[int] = None,
     ) -> ApiToken:
         """Makes a token that all nodes accept.
 
         The request is never repeated. `prefixes` and `services` limit the token to these keys and these
         services. Without `ttl`, it lasts until it is revoked.
+
+        See `ApiToken` for `read_prefixes`, `read_services` and `quota_bytes`. `certificate` is a client
+        certificate whose issuer has the common name `dui token`, as PEM. It stands for the token, which
+        then has no secret.
         """
         return await self._create(
-            ApiToken, "/v1/tokens", name=name, role=role, prefixes=prefixes, services=services, ttl=duration(ttl)
-        )
+            ApiToken, "/v1/tokens", name=name, role=role, prefixes=prefixes, services=services, ttl=duration(ttl),
+            read_prefixes=read_prefixes, read_services=read_services, certificate=certificate, quota_bytes=quota_bytes,
+        )  # fmt: skip
 
     @both
     async def tokens(self) -> TokenList:
@@ -231,6 +246,11 @@ class Access(Asking):
     async def expel(self, id_or_name: str) -> Expulsion:
         """Shuts a host out, and begins a change of the cluster key."""
         return await self._operate(Expulsion, f"/v1/members/{escape(id_or_name)}/expel")
+
+    @both
+    async def rotate_key(self) -> Rollout:
+        """Begins a change of the cluster key. `rollout` shows when it is done."""
+        return await self._operate(Rollout, "/v1/keys/rotate")
 
     @both
     async def rollout(self) -> Rollout:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 from collections import deque
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Literal, Optional, TypeVar, Union
@@ -80,11 +81,12 @@ class Api(Access, Browsing, Monitoring):
         `ca_file`, the client accepts a node at an `https://` address only if one of the
         authorities in this PEM file has signed its certificate. `certificate_files` are a
         certificate and its key, for nodes that accept a certificate instead of a token.
+        With `ca_file`, an address without a scheme uses TLS, unless it is on loopback.
         """
-        nodes = Nodes(addresses)
+        nodes = Nodes(addresses, has_ca=ca_file is not None)
         if token is not None:
             token = token.strip()
-            if not token or not token.isascii() or not token.isprintable() or " " in token:
+            if not environment.is_token(token):
                 raise BadToken
         self._timeout = timeout
         self._http = self._kind(
@@ -105,6 +107,7 @@ class Api(Access, Browsing, Monitoring):
         127.0.0.1. An address without a port has `DUI_CLIENT_PORT`, or 7777. The token comes from
         `DUI_TOKEN`, or else `DUI_TOKEN_FILE`. `DUI_CA_FILE`, `DUI_CLIENT_CERT` and `DUI_CLIENT_KEY`
         name the files for TLS. It sends nothing, and raises `BadEnvironment`, which names the variable.
+        If a node refuses the token of the file, the client reads the file again.
         """
         token, ca_file, pair = environment.token(), environment.variable("DUI_CA_FILE"), environment.certificate_files()
         try:
@@ -120,6 +123,8 @@ class Api(Access, Browsing, Monitoring):
             names = [name for name, files in (("DUI_CA_FILE", ca_file), (environment.PAIR, pair)) if files]
             raise BadEnvironment(f"{', or '.join(names)}: {why}") from why
         client._exchange.nodes.begin_with_first()
+        if path := environment.token_file():
+            client._exchange.token_file = os.path.abspath(path)
         return client
 
     @property

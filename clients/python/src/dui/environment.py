@@ -38,9 +38,28 @@ def with_port(given: str, port: str) -> str:
 
 
 def token() -> str | None:
-    given, path = variable("DUI_TOKEN"), variable("DUI_TOKEN_FILE")
-    if given or not path:
-        return given
+    path = token_file()
+    return token_of_file(path) if path else variable("DUI_TOKEN")
+
+
+def token_file() -> str | None:
+    return None if variable("DUI_TOKEN") else variable("DUI_TOKEN_FILE")
+
+
+def is_token(text: str) -> bool:
+    return bool(re.fullmatch("[!-~]+", text))
+
+
+def token_again(path: str) -> str | None:
+    """The token that the file has now. None if it has no usable one."""
+    with suppress(BadEnvironment):
+        # A pipe would wait for another writer.
+        if os.path.isfile(path) and (found := token_of_file(path)) and is_token(found):
+            return found
+    return None
+
+
+def token_of_file(path: str) -> str | None:
     try:
         with open(path, "rb") as file:
             saved = file.read(FILE_BYTES_MAX + 1)

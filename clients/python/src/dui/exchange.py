@@ -14,7 +14,7 @@ from typing import Callable, Optional, TypeVar
 
 import httpx
 
-from . import tls
+from . import environment, tls
 from .errors import BadAddress, Broken, Error, NoAnswer, NotUnderstood, Problem, Timeout, Unreachable, Untrusted
 from .nodes import Nodes, best, may_be_done, worth_another
 from .reading import read
@@ -53,7 +53,8 @@ class Exchange:
     def __init__(self, http: Http, nodes: Nodes, token: Optional[str]) -> None:
         self.http = http
         self.nodes = nodes
-        self._headers = {"authorization": f"Bearer {token}"} if token else {}
+        self.token_file: str | None = None
+        self._token = token
 
     async def ask(self, call: Call, receive: Callable[[Body], Awaitable[T]]) -> T:
         """Sends a call. Returns the result of `receive` for the answer."""
@@ -79,7 +80,21 @@ class Exchange:
             await self.http.sleep(pause)
 
     async def _open(self, call: Call, address: str) -> Body:
+        """As `_send`. If the node refuses the token, and its file has another one, sends once more."""
+        sent = self._token
+        try:
+            return await self._send(call, address, sent)
+        except Problem as problem:
+            if problem.status != 401 or not (path := self.token_file):
+                raise
+            self._token = await self.http.call(lambda: environment.token_again(path)) or self._token
+            if self._token == sent:
+                raise
+        return await self._send(call, address, self._token)
+
+    async def _send(self, call: Call, address: str, token: str | None) -> Body:
         """Returns the answer if its status is a success. Otherwise raises its problem."""
+        headers = {"authorization": f"Bearer {token}"} if token else {}
         limits = dict.fromkeys(("pool", "write", "read"), call.timeout)
         limits["connect"] = min(call.timeout, CONNECT_S_MAX)
         until = time.monotonic() + call.timeout
@@ -87,7 +102,7 @@ class Exchange:
             request = httpx.Request(
                 call.method,
                 address + call.path,
-                headers={**self._headers, **call.headers},
+                headers={**headers, **call.headers},
                 content=call.body,
                 extensions={"timeout": limits},
             )

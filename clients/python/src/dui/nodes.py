@@ -18,7 +18,7 @@ from __future__ import annotations
 import random
 import re
 from collections.abc import Sequence
-from ipaddress import IPv6Address
+from ipaddress import IPv6Address, ip_address
 from typing import Optional
 
 from .errors import BadAddress, Broken, Error, Problem, Timeout, Unreachable, Untrusted
@@ -42,10 +42,10 @@ ADDRESS = re.compile(r"(?:(https?)://)?(?:([\w.-]+)|\[([0-9a-fA-F:.]+)\]):(\d{1,
 class Nodes:
     """The nodes of a client, and the one that the client uses now."""
 
-    def __init__(self, addresses: Sequence[str]) -> None:
+    def __init__(self, addresses: Sequence[str], has_ca: bool = False) -> None:
         if not addresses:
             raise BadAddress("", "give at least one")
-        self._bases = [base_url(address) for address in addresses]
+        self._bases = [base_url(address, has_ca) for address in addresses]
         # Different clients of the same nodes begin with different nodes.
         self._current = random.randrange(len(self._bases))
 
@@ -140,7 +140,14 @@ def may_be_done(error: Error) -> bool:
     return isinstance(error, (Timeout, Broken))
 
 
-def base_url(given: str) -> str:
+def is_loopback(host: str) -> bool:
+    try:
+        return ip_address(host.strip("[]")).is_loopback
+    except ValueError:
+        return False
+
+
+def base_url(given: str, has_ca: bool = False) -> str:
     """Converts an accepted address to the form `http://HOST:PORT` or `https://HOST:PORT`."""
     parts = ADDRESS.fullmatch(given)
     if not parts or not 0 < int(parts[4]) < 65_536:
@@ -154,4 +161,7 @@ def base_url(given: str) -> str:
     # With https, keep `localhost`, because the certificate may have only this name.
     if name.lower() == "localhost" and scheme != "https":
         name = "127.0.0.1"
+    # The token of a client with a CA must not cross a network in clear.
+    if has_ca and not scheme and not is_loopback(name):
+        scheme = "https"
     return f"{scheme or 'http'}://{name}:{port}"

@@ -470,12 +470,18 @@ class Rights:
     """What a client may do: its role, and the keys that it may read and write.
 
     `name` is the name of its token, its certificate or its user. It is None if the client has none.
+    `services` are those that its token names, and it may only look up `read_services`. `read_shared`
+    and `write_shared` are the shared entries that this node allows, if they differ from `read` and `write`.
     """
 
     name: Optional[str]
     role: Literal["none", "read", "write", "admin"]
     read: list[KeyRange]
     write: list[KeyRange]
+    services: list[str] = field(default_factory=list)
+    read_services: list[str] = field(default_factory=list)
+    read_shared: list[KeyRange] = field(default_factory=list)
+    write_shared: list[KeyRange] = field(default_factory=list)
 
 
 @dataclass(frozen=True)

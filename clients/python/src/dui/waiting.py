@@ -74,6 +74,9 @@ class Blocking:
         else:
             time.sleep(seconds)
 
+    async def call(self, blocking: Callable[[], T]) -> T:
+        return blocking()
+
     def event(self) -> threading.Event:
         return threading.Event()
 
@@ -124,6 +127,9 @@ class Suspending:
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
+
+    async def call(self, blocking: Callable[[], T]) -> T:
+        return await asyncio.to_thread(blocking)
 
     def event(self) -> asyncio.Event:
         return asyncio.Event()
