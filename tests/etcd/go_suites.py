@@ -73,24 +73,13 @@ def cases(test: str, said: str) -> dict[str, str]:
     return found
 
 
-class Runner:
-    """Runs the tests of a program on "etcd" or on "dui". They find the programs in `ETCD_BIN_DIR`."""
+class Program:
+    """A built program of Go tests. Its environment leads it to one store."""
 
-    def __init__(self, show: verdict.Show, package: str, store: str) -> None:
-        self.show, self.store = show, store
-        self.program, self.cwd = program(package), sources(package)
-        self.binaries = show.dir / store / "bin"
-        self.binaries.mkdir(parents=True)
-        etcd = pathlib.Path(peers.etcd(peers.ETCD_SUITE))
-        (self.binaries / "etcd").symlink_to(SHIM if store == "dui" else etcd)
-        for tool in ("etcdctl", "etcdutl"):
-            (self.binaries / tool).symlink_to(etcd.with_name(tool))
-        self.environment = {
-            # The shim starts hundreds of times, so it gets this Python without a launcher in between.
-            "PATH": f"{pathlib.Path(sys.executable).parent}:{os.environ['PATH']}",
-            "DUI_BIN": str(pathlib.Path(show.binary).resolve()), "REAL_ETCD": str(etcd),
-            "ETCD_BIN_DIR": str(self.binaries),
-        }
+    def __init__(self, show: verdict.Show, path: pathlib.Path, cwd: pathlib.Path, store: str,
+                 environment: dict[str, str]) -> None:
+        self.show, self.program, self.cwd, self.store, self.environment = show, path, cwd, store, environment
+        (show.dir / store).mkdir(exist_ok=True)
 
     def tests(self) -> list[str]:
         return subprocess.check_output([self.program, "-test.list", "^Test"], cwd=self.cwd, text=True).split()
@@ -117,6 +106,24 @@ class Runner:
         run = Run(cases(test, said), said)
         self.show.say(f"     {self.store}: {test}, {time.monotonic() - began:.1f} s: {summary(run.cases)}")
         return run
+
+
+class Runner(Program):
+    """Runs the tests of a program on "etcd" or on "dui". They find the programs in `ETCD_BIN_DIR`."""
+
+    def __init__(self, show: verdict.Show, package: str, store: str) -> None:
+        self.binaries = show.dir / store / "bin"
+        self.binaries.mkdir(parents=True)
+        etcd = pathlib.Path(peers.etcd(peers.ETCD_SUITE))
+        (self.binaries / "etcd").symlink_to(SHIM if store == "dui" else etcd)
+        for tool in ("etcdctl", "etcdutl"):
+            (self.binaries / tool).symlink_to(etcd.with_name(tool))
+        super().__init__(show, program(package), sources(package), store, {
+            # The shim starts hundreds of times, so it gets this Python without a launcher in between.
+            "PATH": f"{pathlib.Path(sys.executable).parent}:{os.environ['PATH']}",
+            "DUI_BIN": str(pathlib.Path(show.binary).resolve()), "REAL_ETCD": str(etcd),
+            "ETCD_BIN_DIR": str(self.binaries),
+        })
 
 
 def outcomes(runs: Mapping[str, Run]) -> dict[str, str]:

@@ -1,7 +1,8 @@
 """Vault and Patroni fail over once if the holder of their lock is killed, and not if dui loses its leader or restarts.
 
-Two servers of each ask one worker, with tokens. After each fault, the holder must take writes for longer than a session
-lasts without a renewal. So a session that the fault has harmed ends before the count.
+Two servers of each ask one worker in a cluster of `dui init`, with the token that the manual gives them. After each
+fault, the holder must take writes for longer than a session lasts without a renewal. So a session that the fault has
+harmed ends before the count.
 """
 
 import json
@@ -12,7 +13,7 @@ import time
 from tests.etcd import databases
 from tests.etcd.patroni import NEW, kill_primary
 from tests.harness import cases, lab, net, verdict
-from tests.services import programs
+from tests.services import programs, protected
 from tests.services.vault_nomad import PATIENCE_S, call
 
 PATRONI = lab.out() / f"patroni-{NEW}-consul"
@@ -101,7 +102,7 @@ def restart(cluster, node, number=signal.SIGTERM):
         raise lab.FellShort(f"{node.name} still runs {PATIENCE_S} s after {number.name}")
     if number == signal.SIGKILL:
         cluster.wait("another leads", lambda: (cluster.leader() or node.ready)["id"] != node.id, PATIENCE_S)
-    cluster.start_slot(node.slot)
+    cluster.start_again(node)
     cluster.wait_all_see_all(PATIENCE_S)
     cluster.wait("all know the leader", cluster.leader, PATIENCE_S)
 
@@ -121,39 +122,45 @@ def play(case, cluster, program):
         restart(cluster, next(node for node in cluster.live if node.id == leader["id"]), signal.SIGKILL)
 
     def roll_managers():
-        for slot in range(len(programs.MANAGERS)):
-            restart(cluster, cluster.at(slot))
+        for host in cluster.hosts[:-1]:
+            restart(cluster, cluster.on(host))
+
+    def holder():
+        status, text = cluster.front.answer("GET", f"/v1/kv/{program.LOCK}")
+        return status == 200 and json.loads(text)[0].get("Session")
 
     net.wait_for("the first write", program.written_at, PATIENCE_S)
     for what, fault, expected in (("kill -9 of dui's leader", kill_leader, 0),
                                   ("a restart of each manager", roll_managers, 0),
                                   ("a restart of the worker", lambda: restart(cluster, cluster.front), 0),
                                   ("kill -9 of the holder", program.kill_holder, 1)):
-        session = net.wait_for("the lock is held", lambda: cluster.entry(program.LOCK).get("Session"), PATIENCE_S)
+        session = net.wait_for("the lock is held", holder, PATIENCE_S)
         count = failovers(program, fault)
-        is_kept = cluster.entry(program.LOCK).get("Session") == session
+        is_kept = holder() == session
         case.must(count == expected and is_kept == (not expected),
                   f"{what}: {count} failovers, expected {expected}; {'the same' if is_kept else 'another'} session")
 
 
 @cases.case("two servers of Vault keep their secrets and their lock in dui")
 def vault(case):
-    cluster = programs.Cluster(case, workers=1, has_tokens=True)
-    vaults = Vaults(case, cluster.front.ready["consul"], cluster.token)
+    cluster = protected.Cluster(case)
+    vaults = Vaults(case, protected.CONSUL, cluster.grant("Vault"))
     play(case, cluster, vaults)
     lost = vaults.written - set(vaults.ask("LIST", "secret")["data"]["keys"])
     case.must(not lost, f"{len(lost)} of {len(vaults.written)} secrets are lost")
     first = min(map(float, vaults.written))
     case.must(vaults.ask("GET", f"secret/{first}")["data"] == {"at": first}, "the new server reads the first secret")
+    found = cluster.front.get("/v1/health/service/vault?tag=active&passing")
+    case.must([f"{it['Service']['Address']}:8200" for it in found] == [vaults.active()], "the catalog has that server")
 
 
 @cases.case("Patroni keeps one primary in its mode for Consul")
 def patroni(case):
-    cluster = programs.Cluster(case, workers=1, has_tokens=True)
+    cluster = protected.Cluster(case)
     # The user of PostgreSQL may not be able to reach the checkout.
     case.dir.chmod(0o711)
     packages = shutil.copytree(PATRONI, case.dir / "packages")
-    store = {"consul": {"host": cluster.front.ready["consul"], "token": cluster.token, "register_service": True}}
+    store = {"consul": {"host": protected.CONSUL, "token": cluster.grant("Patroni"), "register_service": True}}
     with Patronis(case, [Loopback(1), Loopback(2)], case.dir, packages, store) as town:
         play(case, cluster, town)
         case.must(not town.late(), "no old primary took writes" + lab.listed(town.late()))

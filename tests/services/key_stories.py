@@ -1,15 +1,17 @@
-"""Stories of `consul kv` and `consul lock`. They ask a worker, which demands tokens.
+"""Stories of the command `consul`, and of its keys and locks. They ask a worker, which demands tokens.
 
 python3 -m tests.services.key_stories [TEST…]
 """
 
 import base64
+import contextlib
 import json
+import re
 import shutil
 import subprocess
 import unittest
 
-from tests.harness import lab, net, story
+from tests.harness import lab, net, nodes, story
 from tests.services import programs
 
 PATIENCE_S = 60
@@ -36,6 +38,11 @@ class Keys(unittest.TestCase):
         return net.sh(self.stage.binary, *words.split(), "--addr", self.cluster.front.client, *self.cluster.login,
                       stdin=stdin).strip()
 
+    def index(self, path):
+        with contextlib.closing(nodes.connection_to(self.cluster.front.client, PATIENCE_S)) as connection:
+            connection.request("GET", f"/v1/kv/{path}", headers=self.cluster.front.headers)
+            return int(connection.getresponse().headers["X-Consul-Index"])
+
     def contend(self, name, *arguments):
         """Starts a job under a lock. The job creates a file, and runs until that file is gone."""
         file = self.stage.dir / name
@@ -54,6 +61,61 @@ class Keys(unittest.TestCase):
         self.assertEqual(self.consul("kv get -keys app/").split(), ["app/db/", "app/limit"])
         self.consul("kv delete -recurse app/")
         self.assertIn("No key exists", self.consul("kv get app/limit", code=1))
+
+    def test_every_route_refuses_another_namespace(self):
+        front = self.cluster.front
+        table = (lab.REPO / "crates/api/src/routes.rs").read_text()
+        routes = re.findall(r'(get|put|delete) "(/v1/(?:agent/|status/|catalog/|health/|kv/|session/|txn)[^"]*)"',
+                            table.partition("\n    consul {\n")[2])
+        self.assertGreaterEqual(len(routes), 38)
+
+        def answers(method, path, name):
+            ways = [(f"?{it}={name}", {}) for it in ("ns", "partition", "peer", "ns=default&ns")]
+            ways += [("", {f"X-Consul-{it}": name}) for it in ("Namespace", "Partition")]
+            return {nodes.ask(front.client, method, path + query, None, front.headers | more) for query, more in ways}
+
+        self.consul("kv put ours 1")
+        for method, path in routes:
+            for status, text in answers(method.upper(), re.sub("{.*}", "ours", path), "team"):
+                self.assertEqual((status, b"no namespaces" in text), (400, True), (method, path, text))
+        self.assertEqual(self.consul("kv get ours"), "1")
+        for path in "/v1/kv/ours", "/v1/catalog/datacenters":
+            self.assertEqual(answers("GET", path, "default") | answers("GET", path, ""), {front.answer("GET", path)})
+
+    def test_a_double_slash_leads_to_the_clean_key_unless_the_literal_one_exists(self):
+        self.consul("kv put shop/limit clean")
+        self.assertEqual(self.consul("kv get shop//limit"), "clean")
+        self.assertEqual(self.consul("kv get -recurse shop//"), "shop/limit:clean")
+        self.dui("put shop//limit literal --consistent")
+        self.assertEqual(self.consul("kv get shop//limit"), "literal")
+
+    def test_a_compaction_changes_no_index_of_an_untouched_prefix(self):
+        for words in "put calm/a 1", "put thinned/a 1", "put thinned/b 1", "delete thinned/b":
+            self.consul(f"kv {words}")
+        before = {path: self.index(path) for path in ("calm/?recurse", "thinned/?recurse", "none/?keys")}
+        for _ in range(2):
+            for words in "put busy/a 1", "delete -recurse busy/", "put busy/b 1":
+                self.consul(f"kv {words}")
+            self.dui(f"compact {self.index('busy/b')}")
+            self.assertEqual({path: self.index(path) for path in before}, before)
+        self.consul("kv delete calm/a")
+        self.consul("kv put busy/b 2")
+        self.dui(f"compact {self.index('busy/b')}")
+        self.assertGreater(self.index("calm/?recurse"), before["calm/?recurse"])
+
+    def test_a_transaction_has_up_to_128_operations(self):
+        for count, status in (128, 200), (129, 413):
+            body = json.dumps([{"KV": {"Verb": "set", "Key": f"many/{it}"}} for it in range(count)])
+            self.assertEqual(self.cluster.front.answer("PUT", "/v1/txn", body)[0], status)
+            self.assertEqual(len(self.consul("kv get -keys many/").split()), 128)
+
+    def test_members_and_info_show_managers_as_servers(self):
+        rows = {row[0]: row[2:5] for row in map(str.split, self.consul("members").splitlines()[1:])}
+        for node in self.cluster.live:
+            is_server, leads = node is not self.cluster.front, node.id == self.cluster.leader()["id"]
+            self.assertEqual(rows[node.name], ["alive", "server" if is_server else "client", "1.8.0"])
+            info = dict(re.findall(r"(\w+) = (.*)", self.consul(f"info -http-addr={node.client}")))
+            self.assertEqual([json.loads(info[it]) for it in ("server", "leader")], [is_server, leads])
 
     def test_an_old_index_changes_nothing(self):
         self.consul("kv put count 1")

@@ -32,7 +32,7 @@ REFUSED = [
     session(Checks=["none"]), session(NodeChecks=["none"]), session(ServiceChecks=[{"ID": "none"}]),
     session(Checks="x"),
     *(("PUT", "txn", it) for it in (b"", b"[", b"{}", b"[7]")),
-    txn(65), txn(Key=""), txn(Key=7), txn(Verb="x"), txn(Verb=""), txn(Value="*"), txn(Flags=-1), txn(Flags=2**64),
+    txn(129), txn(Key=""), txn(Key=7), txn(Verb="x"), txn(Verb=""), txn(Value="*"), txn(Flags=-1), txn(Flags=2**64),
     txn(Index="1"), txn(Verb="lock"), txn(Verb="unlock"), txn(Verb="get", query="?stale&consistent"),
 ]
 
@@ -54,6 +54,7 @@ UNUSUAL = [
     txn(Verb="get", query="?stale"), txn(Verb="get", query="?consistent"),
     session(Checks=[]), session(Checks=["serfHealth"]), session(NodeChecks=None), session(Unknown=1),
     session(ID=NOBODY), session(LockDelay=15.0), session(LockDelay=""), txn(Unknown=1), txn(Value="Mg"),
+    *(("GET", f"kv/{it}") for it in ("/k", "a//b", "a/../k", "./k", "a//?recurse")),
     ("GET", "kv/k?ns=x"), ("GET", f"kv/k?index={2**64}&wait=1ms"),
 ]
 
@@ -70,6 +71,8 @@ DIFFERENT = [
     (("GET", "kv?keys"), (308, 301)),
     # The limit is --max-request-bytes, not 512 KiB.
     (("PUT", "kv/k", bytes(513 << 10)), (200, 413)), (txn(Value="A" * (1 << 20)), (200, 413)),
+    # Later versions of Consul take 128 operations, too.
+    (txn(65), (200, 413)), (txn(128), (200, 413)),
     # An id that is no UUID is an unknown session.
     (("GET", "session/info/x"), (200, 500)), (("PUT", "session/renew/x"), (404, 500)),
     (("PUT", "session/destroy/x"), (200, 500)), (txn(Verb="lock", Session="x"), (409, 409)),

@@ -14,8 +14,8 @@ import sys
 
 from tests.harness import lab, net, verdict
 
-CONDA = {"consul": "1.7", "coredns": "1.8", "nomad": "1.11", "opentofu": "1.11", "prometheus": "2.34", "traefik": "3.7",
-         "vault": "2.0"}
+CONDA = {"consul": "1.7", "coredns": "1.8", "nomad": "1.11", "opentofu": "1.11", "prometheus": "2.34",
+         "rabbitmq-server": "4.2", "traefik": "3.7", "vault": "2.0"}
 COMMANDS = {"opentofu": "tofu"}
 DEBIAN = {"dig": "bind9-dnsutils", "haproxy": "haproxy", "nginx": "nginx"}
 LUA_MODULE = pathlib.Path("/usr/lib/nginx/modules/ngx_http_lua_module.so")
