@@ -25,6 +25,8 @@ use crate::rpc::call::Question;
 
 /// Counting looks ignores the time in which this manager itself stalls.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// The node tests its links more often. To wait until a test has failed would cost locks.
+const WIDE_FOR: Duration = Duration::from_millis(3_500);
 /// For how long a host must be starved before it gives the lead away.
 const STARVED_MAX: Duration = Duration::from_secs(10);
 
@@ -50,8 +52,9 @@ impl Group {
         let status = self.watch_status().status();
         let rests = lock(&self.handicap).rests();
         let is_narrow = status.leads && !status.can_decide(|id| !narrow.contains(&id));
-        lock(&self.handicap).is_narrow = is_narrow;
-        if is_narrow && !rests {
+        if !is_narrow {
+            lock(&self.handicap).wide_at = Some(Instant::now());
+        } else if !rests {
             lock(&self.handicap).gave_way = Some(Instant::now());
             self.step_aside("the links of this manager drop large packets")
                 .await;
@@ -83,8 +86,10 @@ impl Group {
             // Followers that do not answer at all may only have stalled for a moment.
             let halves = if is_alone || has_tried { 6 } else { 3 };
             let mut patience = self.network.append_timeout() * halves / 2;
-            let is_narrow = lock(&self.handicap).is_narrow;
-            if !is_narrow && self.reports().iter().any(|it| it.1.is_starved.is_none()) {
+            let is_wide = lock(&self.handicap)
+                .wide_at
+                .is_none_or(|at| at.elapsed() < WIDE_FOR);
+            if is_wide && self.reports().iter().any(|it| it.1.is_starved.is_none()) {
                 // An older manager does not say that it waits for its disk.
                 patience = patience.max(SYNCING_MAX);
             }

@@ -11,8 +11,8 @@ const REST: Duration = Duration::from_secs(600);
 pub(super) struct Handicap {
     pub(super) starved_since: Option<Instant>,
     pub(super) gave_way: Option<Instant>,
-    /// Whether the last test has found that too many of its links drop large packets.
-    pub(super) is_narrow: bool,
+    /// When a test last found that its links carry large packets.
+    pub(super) wide_at: Option<Instant>,
 }
 
 impl Handicap {
