@@ -19,7 +19,8 @@ def backups(host):
 
 
 def put(ward, host):
-    return ward.node(host).put(f"/v1/consistent/probe/{name(host)}", b"v" * 2_000)
+    node = ward.node(host)
+    return node.ready and node.put(f"/v1/consistent/probe/{name(host)}", b"v" * 2_000)
 
 
 def lock(ward, host):
