@@ -19,10 +19,8 @@ pub(crate) fn check_role(
 ) -> Result<Option<Command>, Refusal> {
     let client = client(request.extensions())?;
     // Only the node itself can test its sockets, so a worker's own commands may ask it to.
-    if command == Some("doctor") && client.has_all_services() {
-        return Ok(None);
-    }
-    let checked = client.check(role);
+    let is_own_doctor = command == Some("doctor") && client.has_all_services();
+    let checked = client.check(if is_own_doctor { Role::Read } else { role });
     checked.inspect_err(|_| {
         // The rest of a command's path can have a secret, such as a token to revoke.
         let route = request.uri().path().splitn(4, '/');
