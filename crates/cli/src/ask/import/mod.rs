@@ -3,6 +3,7 @@
 //! `split` finds the records in the file, `record` reads each of them, and `store` writes them in
 //! batches. The import stops at the first record that is not a valid entry.
 
+mod arrays;
 mod bounded;
 mod record;
 mod split;
@@ -70,8 +71,9 @@ async fn copy(
         progress,
     };
     let text = Stream::new(file).map_err(failed)?;
-    let mut pieces = Pieces::new(text, store.record_bytes_max());
+    let mut pieces = arrays::Arrays::new(Pieces::new(text, store.record_bytes_max()));
     while let Some(piece) = pieces.next().map_err(failed)? {
+        losses.has_doubt = pieces.has_doubt;
         if piece.last_line < args.from {
             continue;
         }

@@ -69,6 +69,8 @@ pub(super) struct Record {
 pub(super) struct Losses {
     /// Whether records of Consul have become shared entries.
     pub(super) of_consul: bool,
+    /// Whether values that may be base64 were taken as text.
+    pub(super) has_doubt: bool,
     fields: BTreeSet<String>,
     /// The number of entries that had a lease, but no time to live.
     leases: u64,
@@ -96,6 +98,9 @@ impl Losses {
                  say when their leases end: \"dui migrate etcd\" copies leases",
                 self.leases
             ));
+        }
+        if self.has_doubt {
+            warnings.push("the values look like base64, but are stored as text: if the file is for Consul, add \"flags\": 0 to its first record, and import it again".into());
         }
         if self.more {
             warnings.push(
@@ -165,11 +170,28 @@ pub(super) fn parse(piece: &Piece, losses: &mut Losses) -> Result<Option<Record>
     Ok(Some(Record {
         key,
         value,
-        flags: fields.exact_flags(),
+        flags: fields
+            .exact_flags()
+            .or((piece.kind == Kind::ConsulRecord && ttl_ms.is_none()).then_some(0)),
         content_type: fields.content_type,
         ttl_ms,
         lease: ttl_ms.and(lease),
     }))
+}
+
+/// `None` if the record could also be one of ours.
+pub(super) fn is_of_consul(piece: &Piece) -> Option<bool> {
+    let (Ok(fields), Ok(Names(names))) = (
+        serde_json::from_slice::<Fields>(&piece.json),
+        serde_json::from_slice(&piece.json),
+    ) else {
+        return Some(false);
+    };
+    let is_bare = names
+        .iter()
+        .all(|it| ["key", "value", "flags"].contains(&&**it));
+    let could_be = is_bare && fields.value.iter().all(|it| STANDARD.decode(it).is_ok());
+    Some(fields.flags().is_some()).filter(|is| *is || !could_be)
 }
 
 impl Fields {
@@ -177,7 +199,10 @@ impl Fields {
         let of_etcd = kind == Kind::EtcdRecord || self.mod_revision.is_some();
         let encoder = match of_etcd {
             true => Some("etcd"),
-            false => self.flags().map(|_| "Consul (it has `flags`)"),
+            false if self.flags().is_some() => Some("Consul (it has `flags`)"),
+            false => {
+                (kind == Kind::ConsulRecord).then_some("Consul (others of its array have `flags`)")
+            }
         };
         let bytes = |name: &str, text: String, encoder: Option<&str>| match encoder {
             None => Ok(text.into_bytes()),

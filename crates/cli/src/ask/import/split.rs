@@ -33,6 +33,8 @@ pub(super) enum Kind {
     Record,
     /// An element of `kvs`.
     EtcdRecord,
+    /// An element of an array that Consul has written. See `arrays`.
+    ConsulRecord,
     /// The fields that follow `kvs`, as an object that begins with an empty `kvs`.
     EtcdRest,
     /// The file ends inside an array.
@@ -71,6 +73,7 @@ pub(super) struct Pieces<R> {
     input: R,
     bytes_max: usize,
     place: Place,
+    arrays: u64,
     line: u64,
 }
 
@@ -81,6 +84,7 @@ impl<R: BufRead> Pieces<R> {
             input,
             bytes_max,
             place: Place::Top,
+            arrays: 0,
             line: 1,
         }
     }
@@ -97,7 +101,7 @@ impl<R: BufRead> Pieces<R> {
                 _ if byte.is_ascii_whitespace() => {}
                 // `cat` leaves the byte order marks of the files that it joins.
                 (Place::Top, _) if MARK.contains(&byte) => {}
-                (Place::Top, b'[') => self.place = Place::Array,
+                (Place::Top, b'[') => (self.place, self.arrays) = (Place::Array, self.arrays + 1),
                 (Place::Array | Place::Kvs, b',') => {}
                 (Place::Array, b']') => self.place = Place::Top,
                 (Place::Kvs, b']') => {
@@ -129,6 +133,11 @@ impl<R: BufRead> Pieces<R> {
             }
             self.input.consume(1);
         }
+    }
+
+    /// The number of the array that has the last piece, if one has.
+    pub(super) fn array(&self) -> Option<u64> {
+        (self.place == Place::Array).then_some(self.arrays)
     }
 
     fn piece(&self, kind: Kind) -> Piece {

@@ -9,7 +9,6 @@ use std::sync::Once;
 use dui_client::{Binary, Client, Error, Operation, WriteOptions};
 use dui_node::core::EntryKey;
 use dui_node::core::entry::CONTENT_TYPE_BYTES_MAX;
-use dui_node::kv::consul::OPS_MAX;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
@@ -19,6 +18,8 @@ use crate::etcd_json::Lease;
 use crate::failure::Failure;
 use crate::stderr;
 
+/// What a leader of any release takes in one transaction of Consul.
+const OPS_MAX: usize = 64;
 /// The limit for the keys and values of a request that has several entries.
 const BATCH_BYTES_MAX: usize = 1 << 20;
 /// The most entries in one request: what a node accepts by default.
