@@ -87,15 +87,19 @@ impl Store {
         })
     }
 
-    /// The revision of the last change of these keys. A compaction counts as one, because it may have
-    /// removed a deletion.
+    /// The revision of the last change of these keys. For a missing key, a compaction counts as one,
+    /// because it may have removed its deletion.
     #[doc(hidden)]
     pub fn index_of(&self, keys: Keys<'_>) -> u64 {
         let index = match keys {
             Keys::One(key) if let Some(record) = self.versions.get(key) => record.mod_revision(),
-            _ => self.versions.last_change(keys).max(self.compacted()).max(1),
+            Keys::One(_) => self.versions.last_change(keys).max(self.compacted()),
+            _ => self
+                .versions
+                .last_change(keys)
+                .max(self.versions.last_forgotten(keys)),
         };
-        index as u64
+        index.max(1) as u64
     }
 
     /// How many versions [`Self::index_of`] visits at most.

@@ -13,12 +13,14 @@
 mod adopt;
 mod all;
 mod changes;
+mod graves;
 mod hash;
 mod read;
 mod restore;
 mod scan;
 mod sweep;
 
+use self::graves::Graves;
 use crate::keys::Keys;
 use crate::record::{KeyValue, Record};
 use crate::sequence::Sequence;
@@ -51,6 +53,7 @@ pub(crate) struct Versions {
     bytes: u64,
     /// Size of the versions in `older`.
     old_bytes: u64,
+    graves: Graves,
 }
 
 impl Default for Versions {
@@ -68,6 +71,7 @@ impl Default for Versions {
             removed: 0,
             bytes: 0,
             old_bytes: 0,
+            graves: Graves::default(),
         }
     }
 }
@@ -83,6 +87,11 @@ impl Versions {
     /// The first revision that can be read. -1 if nothing was compacted.
     pub(crate) fn compacted(&self) -> i64 {
         self.compacted
+    }
+
+    /// No deletion of these keys that a compaction has removed is later.
+    pub(crate) fn last_forgotten(&self, keys: Keys<'_>) -> i64 {
+        self.graves.last(keys)
     }
 
     /// Size of all versions.
@@ -208,6 +217,7 @@ impl Versions {
         // Raise `removed`, so that existing watches fail with `Compacted`. The restored store might
         // lack changes that these watches have already reported.
         self.removed = revision - 1;
+        self.graves = Graves::unknown_until(revision);
     }
 
     fn change(&mut self, version: KeyValue<'_>) -> Record {

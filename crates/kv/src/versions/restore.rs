@@ -6,6 +6,7 @@
 use prost::Message;
 
 use super::Versions;
+use super::graves::Graves;
 use crate::record::Record;
 use crate::sequence::Sequence;
 
@@ -55,6 +56,7 @@ impl Versions {
             older,
             history,
             leased,
+            graves: Graves::default(),
             ..*self
         }
     }
@@ -93,6 +95,7 @@ impl Versions {
             swept: counts.swept as usize,
             removed: counts.removed,
             bytes: bytes + old_bytes,
+            graves: Graves::unknown_until(counts.compacted),
             old_bytes,
         })
     }

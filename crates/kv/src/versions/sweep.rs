@@ -58,6 +58,7 @@ impl Versions {
                 continue;
             }
             if change.is_deletion() {
+                self.graves.add(change.key(), change.mod_revision());
                 self.forget(self.place_of_old(&change));
             }
             self.history.remove(0);

@@ -255,7 +255,11 @@ proptest! {
         for (later_ms, step) in steps {
             let before = store.clone();
             (model.now_ms, model.next) = (model.now_ms + later_ms, store.revision() as u64 + 1);
+            let compacts = matches!(step, Step::Compact);
             play(&mut store, &mut model, step);
+            if compacts && store.revision() == before.revision() {
+                prop_assert_eq!(store.index_of(tree.keys()), before.index_of(tree.keys()));
+            }
             prop_assert_eq!(Vec::from_iter(store.pairs(Keys::ALL)), Vec::from_iter(model.pairs.values().cloned()));
             prop_assert!(store.sessions().map(|it| &it.lease).eq(model.ends_ms.keys()));
             prop_assert_eq!(store.held_keys().count(), model.pairs.values().filter(|it| it.session != 0).count());
