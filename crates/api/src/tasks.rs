@@ -2,7 +2,7 @@
 
 pub use crate::access::openness::serve as answer_openness;
 use crate::app::App;
-pub use crate::consul::store::reaper::reap as end_sessions;
+pub use crate::consul::store::reaper::{answer as answer_marks, reap as end_sessions};
 pub use crate::control::cluster::answer as answer_status;
 pub use crate::control::report::{answer as answer_reports, note_settings, note_warning};
 pub use crate::trust::follow::follow as follow_tokens;
@@ -15,6 +15,7 @@ pub async fn tell_status(app: App) {
         tokio::join!(
             answer_status(app.clone()),
             answer_openness(app.clone()),
+            answer_marks(app.clone()),
             follow_tokens(app.clone())
         )
     };

@@ -112,7 +112,7 @@ impl Agent {
             | Event::MemberLeft(member) => {
                 self.catalog.set_member(now, member);
             }
-            Event::MemberForgotten { member, .. } => self.catalog.forget(now, member),
+            Event::MemberForgotten { member, reason } => self.catalog.forget(now, member, *reason),
             Event::SharedChanged { change, entry } => {
                 self.set_entry(entry.key(), (*change == Change::Put).then(|| entry.value()));
             }

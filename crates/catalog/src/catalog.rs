@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dui_core::{Member, MemberState, Mono, NodeId, Now};
+use dui_core::{ForgetReason, Member, MemberState, Mono, NodeId, Now, Role};
 
 use crate::record::{CheckResult, Instance, Slot, Status};
 
@@ -39,6 +39,9 @@ pub struct Node {
     /// Whether it has missed a probe, and has not answered since.
     #[doc(hidden)]
     pub is_suspect: bool,
+    /// Whether it has that role.
+    #[doc(hidden)]
+    pub is_manager: bool,
 }
 
 /// Whether a node runs.
@@ -296,7 +299,7 @@ impl Catalog {
             .filter(|_| !name.is_empty())
     }
 
-    fn records_of(&self, node: NodeId) -> impl Iterator<Item = (Slot, &Instance)> {
+    pub(crate) fn records_of(&self, node: NodeId) -> impl Iterator<Item = (Slot, &Instance)> {
         let all = self.instances.range((node, 0)..=(node, Slot::MAX));
         all.map(|((_, slot), instance)| (*slot, &**instance))
     }
@@ -357,17 +360,23 @@ impl Catalog {
             presence,
             has_left: member.state == MemberState::Left,
             is_suspect: member.state == MemberState::Suspect,
+            is_manager: member.role == Role::Manager,
         });
         self.tick(now.mono);
     }
 
     /// A node without a data directory is forgotten as soon as its successor answers, which is
-    /// before its instances have registered again. So it keeps its grace.
-    pub(crate) fn forget(&mut self, now: Now, member: &Member) {
+    /// before its instances have registered again. So it keeps its grace. One that an operator has
+    /// forgotten or expelled does not.
+    pub(crate) fn forget(&mut self, now: Now, member: &Member, reason: ForgetReason) {
         if self.nodes.contains_key(&member.id) {
             let mut member = member.clone();
             (member.state, member.since_ms) = (MemberState::Left, now.wall_ms);
             self.set_member(now, &member);
+        }
+        if let (Some(end), ForgetReason::Operator) = (self.graces.get_mut(&member.id), reason) {
+            *end = now.mono;
+            self.tick(now.mono);
         }
     }
 

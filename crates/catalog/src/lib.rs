@@ -21,6 +21,8 @@ mod duration;
 mod news;
 mod owner;
 mod record;
+#[doc(hidden)]
+pub mod sessions;
 mod targets;
 
 pub use agent::{Agent, Publication};

@@ -25,6 +25,7 @@ pub(crate) fn spawn(config: &Config, node: &Handle, http: &mut Guarded) -> JoinS
             duty("tell who may use it").serve(api::answer_openness(app())),
             duty("contribute to bug reports").serve(api::answer_reports(app())),
             duty("follow the cluster's tokens").serve(api::follow_tokens(app())),
+            duty("vouch for Consul's sessions").serve(api::answer_marks(app())),
             duty("end Consul's sessions").tend(|it| api::end_sessions(app(), it)),
             duty("answer older nodes").serve(app().serve_tunnels()),
         ];

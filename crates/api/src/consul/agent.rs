@@ -18,17 +18,23 @@ use crate::services::access::{check, check_instance, may};
 use crate::services::own::permitted;
 use crate::services::reader::Reader;
 
-/// The oldest Consul at which Nomad places a job with a service.
-const VERSION: &str = "1.8.0";
-
 pub(crate) async fn this(asked: Asked) -> Answer {
     let voters = voters(&asked).await?;
+    let leader = convert::leader(&ask(asked.reader.app.handle().leader()).await?);
     let this = asked.reader.app.services()?.read_own(|_, node| {
         let config = json!({
             "Datacenter": asked.json.datacenter, "NodeName": node.label, "NodeID": json::node_id(node),
-            "Server": voters.iter().any(|it| it.id == node.id), "Version": VERSION, "Revision": "dui",
+            "Server": voters.iter().any(|it| it.id == node.id), "Version": json::VERSION, "Revision": "dui",
         });
-        json!({"Config": config, "DebugConfig": {}, "Member": asked.json.member(node), "Meta": {}})
+        let stats = json!({
+            "build": {"version": json::VERSION, "revision": "dui"},
+            "consul": {
+                "server": node.is_manager.to_string(), "known_servers": voters.len().to_string(),
+                "leader": (leader.id == Some(node.id.to_string())).to_string(),
+                "leader_addr": leader.address.unwrap_or_default(),
+            },
+        });
+        json!({"Config": config, "DebugConfig": {}, "Stats": stats, "Member": asked.json.member(node), "Meta": {}})
     })?;
     Ok(Json(this).into_response())
 }

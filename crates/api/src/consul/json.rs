@@ -11,6 +11,9 @@ pub(super) struct Writer {
     pub(super) datacenter: Arc<str>,
 }
 
+/// The oldest Consul at which Nomad places a job with a service.
+pub(super) const VERSION: &str = "1.8.0";
+
 impl Writer {
     pub(super) fn node(&self, node: &Node) -> Value {
         let ip = node.address.ip();
@@ -28,7 +31,12 @@ impl Writer {
         };
         json!({
             "Name": node.label, "Addr": node.address.ip(), "Port": node.address.port(), "Status": status,
-            "Tags": {"role": "node", "dc": self.datacenter, "id": node_id(node)},
+            "Tags": {
+                "role": if node.is_manager { "consul" } else { "node" }, "dc": self.datacenter,
+                "id": node_id(node), "build": format!("{VERSION}:dui"), "vsn": "2", "segment": "",
+            },
+            "ProtocolMin": 1, "ProtocolMax": 5, "ProtocolCur": 2,
+            "DelegateMin": 2, "DelegateMax": 5, "DelegateCur": 4,
         })
     }
 

@@ -46,7 +46,7 @@ impl FromRequestParts<App> for Asked {
         let last = Path::<String>::from_request_parts(parts, app).await;
         Ok(Self {
             reader: Reader::from_request_parts(parts, app).await?,
-            parameters: Parameters::of(&parts.uri, &datacenter)?,
+            parameters: Parameters::of(parts, &datacenter)?,
             json: Writer { datacenter },
             path,
             last: last.ok().map(|it| it.0),

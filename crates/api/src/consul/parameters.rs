@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use axum::http::{StatusCode, Uri};
+use axum::http::StatusCode;
+use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use dui_services::catalog::parse_duration;
 
@@ -38,12 +39,27 @@ impl IntoResponse for Failure {
 pub(super) struct Parameters(Vec<(String, String)>);
 
 impl Parameters {
-    pub(super) fn of(uri: &Uri, datacenter: &str) -> Result<Self, Failure> {
-        let pairs = uri.query().unwrap_or_default().split('&').map(|pair| {
-            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            Ok((text(name, true)?, text(value, true)?))
-        });
+    pub(super) fn of(parts: &Parts, datacenter: &str) -> Result<Self, Failure> {
+        let pairs = parts
+            .uri
+            .query()
+            .unwrap_or_default()
+            .split('&')
+            .map(|pair| {
+                let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+                Ok((text(name, true)?, text(value, true)?))
+            });
         let all = Self(pairs.collect::<Result<_, Failure>>()?);
+        let headers =
+            ["x-consul-namespace", "x-consul-partition"].map(|it| parts.headers.get_all(it));
+        let of_headers = headers
+            .into_iter()
+            .flatten()
+            .map(|it| it.to_str().unwrap_or("?"));
+        let of_query = ["ns", "partition", "peer", "sameness-group"]
+            .into_iter()
+            .flat_map(|it| all.all(it));
+        check_namespaces(of_query.chain(of_headers)).map_err(Failure::bad)?;
         if let Some(name) = ["filter", "node-meta"]
             .into_iter()
             .find(|it| all.given(it).is_some())
@@ -116,6 +132,16 @@ impl Parameters {
             index.ok_or_else(|| Failure::bad("Invalid index: use that of X-Consul-Index"))?;
         Ok((index, wait))
     }
+}
+
+/// Keys or services of two namespaces must not silently become one.
+pub(super) fn check_namespaces<'a>(
+    mut all: impl Iterator<Item = &'a str>,
+) -> Result<(), &'static str> {
+    let are_default = all.all(|it| ["", "default"].contains(&it));
+    are_default
+        .then_some(())
+        .ok_or("dui has no namespaces, partitions or peers: use a prefix of the key or name")
 }
 
 /// Decodes a path.

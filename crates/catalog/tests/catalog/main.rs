@@ -6,5 +6,6 @@ mod checks;
 mod dns;
 mod nodes;
 mod owner;
+mod sessions;
 mod simulated;
 mod site;

@@ -47,6 +47,17 @@ fn a_node_that_is_down_serves_only_as_the_last_resort_and_only_for_30_seconds() 
 }
 
 #[test]
+fn a_node_that_an_operator_has_forgotten_gets_no_grace() {
+    for state in [MemberState::Alive, MemberState::Failed] {
+        let mut site = site(&["ann", "bo"]);
+        site.set_state(1, state);
+        let (member, reason) = (site.members[1].clone(), ForgetReason::Operator);
+        site.tell(&Event::MemberForgotten { member, reason });
+        assert!(site.why("web").is_empty());
+    }
+}
+
+#[test]
 fn a_node_that_its_successor_has_replaced_keeps_its_grace() {
     let mut site = site(&["ann", "bo"]);
     let (member, reason) = (site.members[1].clone(), ForgetReason::Superseded);

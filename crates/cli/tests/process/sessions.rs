@@ -101,8 +101,8 @@ fn keys_are_consistent_entries_and_a_query_waits_for_its_own_prefix() {
         ("PUT /v1/kv/a", &"x".repeat(3 << 19), 413, "too large"),
         ("PUT /v1/txn", &large(2), 200, "eHh4"),
         ("PUT /v1/txn", &large(16), 409, "16 MiB"),
-        ("PUT /v1/txn", &gets(64), 409, r#""OpIndex":63"#),
-        ("PUT /v1/txn", &gets(65), 413, "65 > 64"),
+        ("PUT /v1/txn", &gets(128), 409, r#""OpIndex":127"#),
+        ("PUT /v1/txn", &gets(129), 413, "129 > 128"),
     ] {
         let answer = http(&bo, request, sent);
         assert!(

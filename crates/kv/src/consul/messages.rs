@@ -9,7 +9,7 @@ use crate::request::{Change, PutRequest, RangeRequest};
 use crate::response::{Body, Response};
 
 /// The most operations in a transaction, as in Consul.
-pub const OPS_MAX: usize = 64;
+pub const OPS_MAX: usize = 128;
 pub const SESSIONS_MAX: usize = 100_000;
 /// The most bytes that a transaction reads. Every manager builds its answer.
 pub const TXN_ANSWER_BYTES_MAX: usize = 16 << 20;
@@ -71,6 +71,7 @@ pub struct Session {
     pub name: String,
     #[prost(string, tag = "3")]
     pub node: String,
+    /// A space and a mark of the node can follow. An older leader then knows the node by its name.
     #[prost(string, tag = "4")]
     pub node_id: String,
     /// Whether its end deletes the keys that it holds.

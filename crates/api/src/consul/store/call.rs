@@ -8,12 +8,13 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::Response;
+use dui_kv::AuthError;
 use dui_kv::consul::{Fault, Listing, Outcome, Request, TXN_ANSWER_BYTES_MAX};
 use dui_node::service::consul::{ANSWER_BYTES_MAX, Read, Subject};
 use dui_node::service::{Error, Items, Service};
 use tokio::time::{Instant, sleep};
 
-use super::wire::{check_namespaces, failed, internal, refused};
+use super::wire::{failed, internal, refused};
 use crate::app::App;
 use crate::consul::parameters::{Failure, Parameters, decoded};
 use crate::exchange::in_flight::InFlight;
@@ -44,9 +45,7 @@ impl FromRequestParts<App> for Call {
         let datacenter = app
             .services()
             .map_or_else(|_| Arc::from("dc1"), |it| it.datacenter());
-        let parameters = Parameters::of(&parts.uri, &datacenter)?;
-        check_namespaces(parameters.all("ns").chain(parameters.all("partition")))
-            .map_err(Failure::bad)?;
+        let parameters = Parameters::of(parts, &datacenter)?;
         Ok(Self {
             parameters,
             path: decoded(parts.uri.path())?,
@@ -128,6 +127,27 @@ impl Call {
         }
     }
 
+    /// Whether the client can read any key of this subject.
+    pub(super) async fn finds(&self, subject: Subject) -> Result<bool, Failure> {
+        let (subject, separator) = (Some(subject), Some("/".into()));
+        let read = Read {
+            subject,
+            separator,
+            is_stale: self.is_stale()?,
+            after: 0,
+            bytes_max: UNCOUNTED_BYTES,
+        };
+        let (first, rest) = match self.service().consul_list(read).await {
+            Err(Error::Denied(AuthError::Forbidden)) => return Ok(false),
+            listed => listed
+                .map_err(failed)?
+                .begin(WHOLE_BYTES)
+                .await
+                .map_err(failed)?,
+        };
+        Ok(!first.pairs.is_empty() || first.withheld_bytes > 0 || rest.is_some())
+    }
+
     /// Waits first, if the client has passed an index.
     pub(super) async fn read(
         &self,
@@ -201,7 +221,7 @@ impl Call {
             i64::try_from(read.after).unwrap_or(i64::MAX),
         );
         // After a restore, an entry can be older than the client's. That revision is compacted.
-        let revision = if seen.index < read.after {
+        let revision = if seen.index < read.after && matches!(read.subject, Some(Subject::Key(_))) {
             seen.revision.min(after)
         } else {
             seen.revision

@@ -1,7 +1,9 @@
 //! Keys: `/v1/kv`.
 
-use axum::http::StatusCode;
-use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
+use axum::http::header::{
+    CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, LOCATION, X_CONTENT_TYPE_OPTIONS,
+};
+use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use dui_kv::consul::{Fault, Listing, Op, Request, Verb};
@@ -15,7 +17,7 @@ use crate::exchange::body::Body;
 use crate::exchange::refusal::Refusal;
 use crate::services::reader::array;
 
-pub(crate) async fn get(call: Call) -> Result<Response, Failure> {
+pub(crate) async fn get(call: Call, uri: Uri) -> Result<Response, Failure> {
     let (are_names, is_tree) = (call.has("keys"), call.has("keys") || call.has("recurse"));
     let key = key(&call, is_tree)?.to_owned();
     let is_root = key.is_empty();
@@ -25,16 +27,19 @@ pub(crate) async fn get(call: Call) -> Result<Response, Failure> {
         .given("separator")
         .or(call.parameters.given("seperator"));
     let separator = are_names.then(|| separator.unwrap_or_default().into());
-    let (mut first, rest) = call
-        .read(
-            if is_tree {
-                Subject::Tree(key)
-            } else {
-                Subject::Key(key)
-            },
-            separator,
-        )
-        .await?;
+    let subject = if is_tree {
+        Subject::Tree(key)
+    } else {
+        Subject::Key(key)
+    };
+    // Consul always redirects, but other APIs can have written such a key here.
+    if let Some(clean) = cleaned(&uri)
+        && !call.finds(subject.clone()).await?
+    {
+        let headers = [(LOCATION, &*clean), (CACHE_CONTROL, "no-store")];
+        return Ok((StatusCode::MOVED_PERMANENTLY, headers).into_response());
+    }
+    let (mut first, rest) = call.read(subject, separator).await?;
     first.pairs.retain(|it| str::from_utf8(&it.key).is_ok());
     let response = match first.pairs.first() {
         None if rest.is_none() && !(are_names && is_root) => StatusCode::NOT_FOUND.into_response(),
@@ -108,6 +113,24 @@ async fn write(call: &Call, verb: Verb, value: Bytes) -> Result<Response, Failur
         }
         failed => Ok(json_response(encoded(&failed.is_none()))),
     }
+}
+
+/// The target without empty parts and dots in its key, if it has any.
+fn cleaned(uri: &Uri) -> Option<String> {
+    let (key, mut parts) = (uri.path().strip_prefix("/v1/kv/")?, Vec::new());
+    for part in key.split('/') {
+        match part {
+            "" | "." => {}
+            ".." => _ = parts.pop(),
+            part => parts.push(part),
+        }
+    }
+    parts.extend(key.ends_with('/').then_some(""));
+    let clean = Some(parts.join("/")).filter(|it| it != key)?;
+    Some(format!(
+        "/v1/kv/{clean}{}",
+        uri.query().map(|it| format!("?{it}")).unwrap_or_default()
+    ))
 }
 
 fn key(call: &Call, is_tree: bool) -> Result<&str, Failure> {

@@ -1,67 +1,123 @@
-//! Reaper: the leader ends the sessions whose checks have failed.
-//!
-//! dui sees a restart of a node within milliseconds. If that ended sessions, each upgrade would
-//! cause failovers. So the loss of its node ends only a session without a TTL, and only after a while.
+//! Reaper: does the I/O of [`dui_services::catalog::sessions`].
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 use std::time::Duration;
 
+use dui_kv::Store;
 use dui_kv::consul::Session;
 use dui_node::consistent::Place;
 use dui_node::core::NodeId;
 use dui_node::health::Duty;
 use dui_node::service::{Error, Service};
-use dui_services::catalog::{Catalog, Node, Presence, Status};
+use dui_node::{NoAnswer, boot_id};
+use dui_services::catalog::sessions::{self, Bond, Output, Reaper};
 use futures_util::{StreamExt, stream};
-use tokio::time::{Instant, sleep};
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
 
 use super::wire::session_id;
 use crate::app::App;
+use crate::trust::now;
 
-/// The check that stands for the node itself.
-pub(super) const NODE_CHECK: &str = "serfHealth";
+/// Its payload has the id of a check in each line, and its answer is the mark.
+const QUERY: &str = "dui/mark";
+const QUERY_TIME: Duration = Duration::from_secs(3);
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+const MARK_BYTES_MAX: usize = 128;
 const TOGETHER_MAX: usize = 64;
-
-/// What is wrong with a session, and for how long that may last.
-type Trouble = (&'static str, Duration);
-
-const NODE_GONE: Trouble = ("its node is gone", Duration::from_secs(30));
-/// The leader's catalog can be a moment behind that of the session's node.
-const CHECK_FAILED: Trouble = ("a check has failed", Duration::from_secs(1));
-const CHECK_GONE: Trouble = ("a check was removed", Duration::from_secs(5));
 
 /// Never returns.
 pub async fn reap(app: App, duty: Duty) {
-    let (consistent, service) = (app.handle().consistent(), app.handle().service());
-    let mut since = HashMap::new();
+    let consistent = app.handle().consistent();
     loop {
         let leader = consistent.leader(Duration::ZERO).await.ok();
-        if leader != Some(Place::Here) {
-            since.clear();
-            duty.rest();
-            consistent.other_leader(leader).await;
-            continue;
+        tokio::select! {
+            () = consistent.other_leader(leader) => duty.rest(),
+            () = lead(&app, &duty), if leader == Some(Place::Here) => {}
         }
-        let (found, now) = (troubled(&app).unwrap_or_default(), Instant::now());
-        since = found
-            .into_iter()
-            .map(|it| (it, since.get(&it).copied().unwrap_or(now)))
-            .collect();
-        let due = since
-            .iter()
-            .filter(|((_, (_, patience)), since)| now - **since >= *patience);
-        let ends = due.map(|(&(lease, (reason, _)), _)| end(&service, lease, reason));
-        let ends = stream::iter(Vec::from_iter(ends)).buffer_unordered(TOGETHER_MAX);
-        duty.report(
-            &ends
-                .collect::<Vec<_>>()
-                .await
-                .into_iter()
-                .collect::<Result<(), _>>(),
-        );
-        sleep(LOOK_EVERY).await;
     }
+}
+
+async fn lead(app: &App, duty: &Duty) {
+    let (node, service) = (app.handle(), app.handle().service());
+    let (mut reaper, mut index, mut bonds) = (Reaper::default(), 0, BTreeMap::new());
+    let (mut asked, turns) = (JoinSet::new(), Arc::new(Semaphore::new(TOGETHER_MAX)));
+    loop {
+        sleep(LOOK_EVERY).await;
+        if let Some(store) = node
+            .consistent()
+            .copy()
+            .filter(|it| it.sessions_index() != index)
+        {
+            (index, bonds) = app
+                .pass(move || (store.sessions_index(), bonds_in(&store)))
+                .await;
+        }
+        while let Some(done) = asked.try_join_next() {
+            if let Ok(Some::<(Bond, _, String)>((bond, sight, mark))) = done {
+                reaper.handle_mark(&bond, sight, &mark);
+            }
+        }
+        let mut lives = HashMap::new();
+        if !bonds.is_empty() {
+            lives.extend(
+                node.members()
+                    .await
+                    .iter()
+                    .flatten()
+                    .map(|it| (it.id, it.incarnation.0)),
+            );
+        }
+        let life = |id| lives.get(&id).copied().unwrap_or(0);
+        let outputs = app.services().ok().and_then(|it| {
+            it.read(|catalog| reaper.look(now().mono, bonds.keys(), catalog, life))
+                .ok()
+        });
+        let mut ends = Vec::new();
+        for (bond, output) in outputs.unwrap_or_default() {
+            match output {
+                Output::End(reason) => {
+                    ends.extend(bonds[bond].iter().map(|it| end(&service, *it, reason)))
+                }
+                Output::Ask(sight) if asked.len() < bonds.len() => {
+                    let (app, bond, turn) =
+                        (app.clone(), bond.clone(), turns.clone().acquire_owned());
+                    asked.spawn(async move {
+                        let _turn = turn.await;
+                        let mark = ask_mark(&app, sight.0, &bond.checks).await?;
+                        Some((bond, sight, mark))
+                    });
+                }
+                Output::Ask(_) => {}
+            }
+        }
+        let ends: Vec<_> = stream::iter(ends)
+            .buffer_unordered(TOGETHER_MAX)
+            .collect()
+            .await;
+        duty.report(&ends.into_iter().collect::<Result<(), _>>());
+    }
+}
+
+/// The leases of each bond.
+fn bonds_in(store: &Store) -> BTreeMap<Bond, Vec<i64>> {
+    let mut all = BTreeMap::<_, Vec<_>>::new();
+    for it in store.sessions() {
+        let (node, anchor, checks) = (it.node.clone(), it.node_id.clone(), checks(it));
+        if !checks.is_empty() {
+            all.entry(Bond {
+                has_ttl: it.ttl_ms > 0,
+                node,
+                anchor,
+                checks,
+            })
+            .or_default()
+            .push(it.lease);
+        }
+    }
+    all
 }
 
 async fn end(service: &Service, lease: i64, reason: &'static str) -> Result<(), Error> {
@@ -71,69 +127,51 @@ async fn end(service: &Service, lease: i64, reason: &'static str) -> Result<(), 
     Ok(())
 }
 
-fn troubled(app: &App) -> Option<Vec<(i64, Trouble)>> {
-    let store = app.handle().consistent().copy()?;
-    let watched = store
-        .sessions()
-        .filter(|it| checks(it).any(|id| it.ttl_ms == 0 || id != NODE_CHECK));
+pub(super) fn checks(session: &Session) -> Vec<String> {
+    [&session.node_checks[..], &session.service_checks].concat()
+}
+
+/// `None` if the node does not answer.
+pub(super) async fn ask_mark(app: &App, node: NodeId, checks: &[String]) -> Option<String> {
+    if app
+        .services()
+        .ok()?
+        .read_own(|_, own| own.id == node)
+        .ok()?
+    {
+        return own_mark(app, &checks.join("\n")).await;
+    }
+    let asking = app.handle().query(
+        vec![node],
+        QUERY.into(),
+        checks.join("\n").into(),
+        QUERY_TIME,
+    );
+    match asking.await.ok()?.pop()?.payload {
+        Ok(mark) => String::from_utf8(mark)
+            .ok()
+            .filter(|it| (1..=MARK_BYTES_MAX).contains(&it.len())),
+        Err(NoAnswer::Nobody | NoAnswer::Unknown) => Some(String::new()),
+        Err(_) => None,
+    }
+}
+
+/// Runs until the node stops. The answer is empty while the catalog starts.
+pub async fn answer(app: App) {
+    let mut queries = app.handle().answer_queries(Some(QUERY.into()));
+    while let Some(query) = queries.next().await {
+        let mark = own_mark(&app, &String::from_utf8_lossy(&query.payload)).await;
+        query.answer(mark.unwrap_or_default().into());
+    }
+}
+
+async fn own_mark(app: &App, checks: &str) -> Option<String> {
+    let (boot, run) = (
+        boot_id().unwrap_or_default(),
+        app.handle().this().await.ok()?.member.run.to_string(),
+    );
     app.services()
         .ok()?
-        .read(|catalog| {
-            let mut known = HashMap::new();
-            watched
-                .filter_map(|it| Some((it.lease, trouble(catalog, it, &mut known)?)))
-                .collect()
-        })
+        .read_own(|owner, _| sessions::mark(&boot, &run, owner, checks.lines()))
         .ok()
-}
-
-fn trouble<'a>(
-    catalog: &Catalog,
-    session: &'a Session,
-    known: &mut HashMap<(NodeId, &'a str), Option<Status>>,
-) -> Option<Trouble> {
-    // A node without a data directory returns with another id.
-    let own = session.node_id.parse().ok().and_then(|id| catalog.node(id));
-    let Some(node) = own
-        .into_iter()
-        .chain(catalog.named(&session.node))
-        .find(|it| it.presence == Presence::Up)
-    else {
-        return (session.ttl_ms == 0).then_some(NODE_GONE);
-    };
-    checks(session).find_map(|id| {
-        match known
-            .entry((node.id, id))
-            .or_insert_with(|| status_of(catalog, node, id))
-        {
-            None => Some(CHECK_GONE),
-            Some(Status::Critical) => Some(CHECK_FAILED),
-            Some(_) => None,
-        }
-    })
-}
-
-pub(super) fn checks(session: &Session) -> impl Iterator<Item = &String> {
-    session.node_checks.iter().chain(&session.service_checks)
-}
-
-pub(super) fn status_of(catalog: &Catalog, node: &Node, check: &str) -> Option<Status> {
-    if check == NODE_CHECK {
-        return Some(if node.presence == Presence::Up {
-            Status::Passing
-        } else {
-            Status::Critical
-        });
-    }
-    let of_instances = catalog.of_node(node.id).flat_map(|it| &it.1.checks);
-    let found = catalog
-        .checks_of(node.id)
-        .chain(of_instances)
-        .find(|it| it.id == check)?;
-    // A check that is only held back has not failed again.
-    Some(if found.held_back.is_some() {
-        Status::Passing
-    } else {
-        found.status()
-    })
 }

@@ -8,13 +8,14 @@ use axum::response::Response;
 use dui_kv::consul::{Request, SESSIONS_MAX, Session};
 use dui_node::service::Error;
 use dui_node::service::consul::{Read, Subject};
+use dui_services::catalog::sessions::{NODE_CHECK, status_of};
 use dui_services::catalog::{Catalog, Status, parse_duration};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use tokio::time::timeout;
 
 use super::call::Call;
-use super::reaper::{NODE_CHECK, checks, status_of};
+use super::reaper::{ask_mark, checks};
 use super::wire::{failed, internal, lease_of, refused, session_id};
 use crate::consul::parameters::Failure;
 use crate::exchange::answer::{encoded, json_response};
@@ -50,24 +51,41 @@ struct ServiceCheck {
 
 pub(crate) async fn create(call: Call, body: Result<Body, Refusal>) -> Result<Response, Failure> {
     let (app, mut session) = (&call.reader.app, parse(&body.map_err(refused)?.0)?);
-    let (services, me) = (app.services()?, ask(app.handle().this()).await?.member.id);
+    let (services, me) = (app.services()?, ask(app.handle().this()).await?.member);
+    let is_remote = app
+        .client_address()
+        .is_some_and(|it| !it.is_loopback() && it != me.address.ip());
+    let may_outlive_node = is_remote && session.ttl_ms > 0 && session.node.is_empty();
     _ = timeout(START_MAX, services.ready()).await;
+    let checks = checks(&session);
     let placed = services.read(|catalog: &Catalog| {
         let node = match &*session.node {
-            "" => catalog.node(me),
+            "" => catalog.node(me.id),
             name => catalog
                 .nodes()
                 .find(|it| it.label.eq_ignore_ascii_case(name)),
         };
         let node = node.ok_or("Missing node registration: /v1/catalog/nodes lists the nodes")?;
         (session.node, session.node_id) = (node.label.clone(), node.id.to_string());
-        checks(&session).try_for_each(|id| match status_of(catalog, node, id) {
-            None => Err(format!("Missing check '{}' registration", short(id))),
-            Some(Status::Critical) => Err(format!("Check '{id}' is in critical state")),
-            Some(_) => Ok(()),
-        })
+        checks
+            .iter()
+            .try_for_each(|id| match status_of(catalog, node, id) {
+                None => Err(format!("Missing check '{}' registration", short(id))),
+                Some(Status::Critical) => Err(format!("Check '{id}' is in critical state")),
+                Some(_) => Ok(()),
+            })
+            .map(|()| node.id)
     });
-    placed.map_err(|it| refused(it.into()))?.map_err(internal)?;
+    let node = placed.map_err(|it| refused(it.into()))?.map_err(internal)?;
+    if checks
+        .iter()
+        .any(|it| it != NODE_CHECK || !may_outlive_node)
+    {
+        let mark = ask_mark(app, node, &checks)
+            .await
+            .ok_or_else(|| internal("the node of the session does not answer"))?;
+        session.node_id = format!("{node} {mark}");
+    }
     match call
         .run(Request {
             ops: Vec::new(),

@@ -13,8 +13,8 @@ use serde::de::{Deserializer, IgnoredAny, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
 
 use super::call::Call;
-use super::wire::{Shown, check_namespaces, lease_of, refused, session_id, shown, unknown_session};
-use crate::consul::parameters::Failure;
+use super::wire::{Shown, lease_of, refused, session_id, shown, unknown_session};
+use crate::consul::parameters::{Failure, check_namespaces};
 use crate::exchange::answer::{encoded, json_response};
 use crate::exchange::body::Body;
 use crate::exchange::refusal::{Refusal, short};

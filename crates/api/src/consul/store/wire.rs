@@ -21,16 +21,6 @@ pub(crate) fn has(path: &str) -> bool {
     path.starts_with("/v1/kv/") || path.starts_with("/v1/session/") || path == "/v1/txn"
 }
 
-/// Keys of two namespaces must not silently become one.
-pub(super) fn check_namespaces<'a>(
-    mut all: impl Iterator<Item = &'a str>,
-) -> Result<(), &'static str> {
-    let are_default = all.all(|it| ["", "default"].contains(&it));
-    are_default
-        .then_some(())
-        .ok_or("dui has no namespaces or partitions: use a prefix of the key")
-}
-
 /// A UUID: a hash of the lease, and the lease.
 pub(super) fn session_id(lease: i64) -> String {
     let id = format!(
