@@ -453,6 +453,20 @@ class Joining(Packaged):
             self.assertIn("0100007F:0035", ann.sh("cat", "/proc/net/udp"))
             ann.sh("dui", "status", "--check")
 
+    def test_a_bare_binary_installs_its_service_and_prepared_secrets_make_one_cluster(self):
+        hosts = containers.together(lambda name: Host(self, name, MACHINE), ["ann", "bo", "cy"])
+        join = ["--join", ",".join(it.address().split("/")[0] for it in hosts)]
+        files = self.enterContext(tempfile.TemporaryDirectory())
+        machines.run(BINARY, "init", "--prepare", files, *join)
+        for host in hosts * 2:
+            host.copy(BINARY, "/root/dui")
+            host.copy(f"{files}/dui.secrets", "/root/dui.secrets")
+            host.sh("/root/dui", "init", "--systemd", "--secrets", "/root/dui.secrets", *join)
+            host.sh("rm", "/root/dui", "/root/dui.secrets")
+        hosts[0].reboot()
+        net.wait_for("all vote", lambda: "among 3 voting" in hosts[0].tries("dui", "status")[1], 60)
+        self.assertEqual(hosts[0].exposed_files(), "")
+
     def test_a_backup_becomes_a_service_again_after_a_purge(self):
         ann = Host(self, "ann")
         ann.init()

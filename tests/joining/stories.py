@@ -16,6 +16,8 @@ from tests.joining.base import Story
 from tests.joining.boots import Boots  # noqa: F401
 from tests.joining.clocks import Clocks  # noqa: F401
 from tests.joining.costs import Costs  # noqa: F401
+from tests.joining.credentials import Credentials  # noqa: F401
+from tests.joining.prepared import Prepared  # noqa: F401
 from tests.joining.restores import Restores  # noqa: F401
 from tests.joining.returns import Returns  # noqa: F401
 from tests.joining.tokens import Tokens  # noqa: F401

@@ -14,6 +14,7 @@ SEEDS = 10_000
 PARTS = 2
 TRIALS = "tests::once_the_faults_end_every_honest_host_is_a_member_and_no_expelled_one"
 BUGS = "tests::each_planted_bug_is_found"
+PREPARED = "tests::prepared::managers_with_common_secrets_make_one_cluster_which_all_join"
 # The checks of a test build stay on.
 PROFILE = ["--profile=release", "--config=profile.release.lto=false", "--config=profile.release.codegen-units=16",
            "--config=profile.release.debug-assertions=true", "--config=profile.release.overflow-checks=true"]
@@ -34,7 +35,7 @@ def main(show: verdict.Show) -> None:
         f"{name} {seeds}": subprocess.Popen([program, "--exact", name, "--nocapture"], text=True,
                                             env=os.environ | {"DUI_TRUST_SEEDS": seeds},
                                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-        for name, seeds in [*wanted, (BUGS, "")]
+        for name, seeds in [*wanted, (PREPARED, f"0..{SEEDS}"), (BUGS, "")]
     }
     for what, run in runs.items():
         output = run.communicate()[0]

@@ -24,6 +24,28 @@ def plain(node: nodes.Node, more: str = "", scheme: str = "http") -> str:
 
 
 class Proxies(Story):
+    def test_dui_ui_logs_in_only_the_browser_that_it_opens(self) -> None:
+        scene, out = Enrolled(self.stage), self.stage.dir / "link"
+        out.touch()
+        self.stage.spawn(["/usr/bin/env", "BROWSER=true", f"TMPDIR={self.stage.dir}", self.stage.binary, "ui",
+                          "--addr", scene.first.client], out=out)
+        opened = net.wait_for("it opens", lambda: next(self.stage.dir.glob("*.html"), None), PATIENCE)
+        self.assertEqual(opened.stat().st_mode & 0o777, 0o600)
+        scene.first.put("/v1/consistent/k", b"old")
+        place, secret = out.read_text().strip().removeprefix("http://").split("/ui/#login=")
+        page = self.tab().page
+        page.goto(opened.as_uri())
+        shows(page, "manager")
+        self.assertNotIn(secret, page.url)
+        page.goto(f"http://{place}/ui/#/entries?key=k")
+        edit(page, "new")
+        save(page)
+        self.assertEqual(scene.first.answer("GET", "/v1/kv/k?raw")[1], b"new")
+        known = {"Authorization": f"Bearer {secret}"}
+        for path, headers, status in (("/v1/self", known, 200), ("/v1/self", {}, 401), ("/ui/../v1/self", {}, 401),
+                                      ("/v1/self", known | {"Host": "rebound.example"}, 403)):
+            self.assertEqual(nodes.ask(place, "GET", path, None, headers)[0], status, path)
+
     def test_the_documented_block_serves_the_page_each_stream_and_any_key(self) -> None:
         scene = Enrolled(self.stage)
         node = scene.first

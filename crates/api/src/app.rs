@@ -342,7 +342,9 @@ impl App {
     /// affected, with one exception: a connection is closed if the new settings no longer trust the
     /// CA that signed the client's certificate.
     pub fn use_tls(&self, tls: Tls) {
-        self.handle().set_certificate_expiry(tls.expires_at());
+        if tls.has_certificate() {
+            self.handle().set_certificate_expiry(tls.expires_at());
+        }
         self.change_tls(|it| it.file_tls = Some(tls));
     }
 

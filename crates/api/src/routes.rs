@@ -125,6 +125,7 @@ routes! {
         get "/v1/discovery" Read members::discovery;
         post "/v1/doctor" Admin("doctor") doctor::doctor;
         get "/v1/keys" Read keys::keys, direct;
+        post "/v1/keys/rotate" Admin("keys") access::rotate;
         get "/v1/rights" Read rights::rights, direct;
         get "/v1/protection" Read access::protection, direct;
         get "/v1/rollout" Read access::rollout, direct;
@@ -445,6 +446,7 @@ mod tests {
         ("post", "/v1/invitations", Some("admin")),
         ("delete", "/v1/invitations/{id}", Some("admin")),
         ("get", "/v1/keys", Some("read")),
+        ("post", "/v1/keys/rotate", Some("admin")),
         ("get", "/v1/leader", Some("read")),
         ("post", "/v1/leader", Some("admin")),
         ("get", "/v1/leases", Some("read")),

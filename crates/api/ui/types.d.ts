@@ -210,6 +210,8 @@ interface ApiToken {
   role: Rights["role"];
   prefixes: string[];
   services: string[];
+  read_prefixes?: string[];
+  read_services?: string[];
   created_at: string;
   expires_at: string | null;
 }

@@ -42,7 +42,7 @@ use crate::sim::SimArgs;
 use crate::version::version;
 pub(crate) use access::{
     CreateArgs, ExpelArgs, InviteArgs, InviteCommand, RevokeArgs, ShowArgs, TlsArgs, TlsCommand,
-    TokenArgs, TokenCommand, TokenRights,
+    TokenArgs, TokenCommand, TokenRights, UiArgs,
 };
 pub(crate) use address::{Address, Ask};
 pub(crate) use consistent::{
@@ -157,6 +157,11 @@ pub(crate) enum Command {
     ///
     /// On a terminal, the view is live.
     Top(TopArgs),
+    /// Opens the dashboard in a browser, logged in.
+    ///
+    /// The command serves it on 127.0.0.1, and passes its requests on to the cluster. So the browser
+    /// needs neither a token nor the cluster's CA.
+    Ui(UiArgs),
     /// Lists the URLs at which clients reach the members.
     ///
     /// A member that does not answer within 2 s is left out.
@@ -340,14 +345,19 @@ pub(crate) struct InitArgs {
     /// Begins with the contents of this backup, or snapshot of etcd.
     #[arg(long, value_name = "FILE")]
     pub(crate) restore: Option<PathBuf>,
-    /// The file of "dui backup --secrets". With it, the workers and clients of the lost cluster go
-    /// on. Without it, all hosts must join again.
-    #[arg(long, value_name = "FILE", requires = "restore")]
+    /// Only writes the secrets of a new cluster, a line for its workers, and its CA to this
+    /// directory. --join must name the managers. Existing files stay.
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["restore", "secrets", "systemd", "print_config"])]
+    pub(crate) prepare: Option<PathBuf>,
+    /// The file of --prepare, or of "dui backup --secrets". All managers can start with it, in any
+    /// order; --expect is their number. With --restore, the workers and clients of the lost cluster
+    /// go on; without it, all hosts must join again.
+    #[arg(long, value_name = "FILE")]
     pub(crate) secrets: Option<PathBuf>,
     /// With --restore: leaves out the shared entries of the backup.
     #[arg(long, requires = "restore")]
     pub(crate) no_shared: bool,
-    /// Hands the node to dui.service of the Debian package, with these flags, and ends. Needs root.
+    /// Hands the node to dui.service, with these flags, and ends. Installs that service if needed. Needs root.
     #[arg(long, conflicts_with_all = ["config", "print_config", "data-dir"])]
     pub(crate) systemd: bool,
     #[command(flatten)]
@@ -362,7 +372,7 @@ pub(crate) struct JoinArgs {
     /// File with the token.
     #[arg(long, env = "DUI_JOIN_TOKEN_FILE", value_name = "FILE")]
     pub(crate) join_token_file: Option<PathBuf>,
-    /// Hands the node to dui.service of the Debian package, with these flags, and ends. Needs root.
+    /// Hands the node to dui.service, with these flags, and ends. Installs that service if needed. Needs root.
     #[arg(long, conflicts_with_all = ["config", "print_config", "data-dir"])]
     pub(crate) systemd: bool,
     #[command(flatten)]

@@ -50,6 +50,7 @@ mod tenure;
 mod text;
 mod time;
 mod token;
+mod ui;
 mod up;
 mod version;
 mod words;
@@ -99,6 +100,7 @@ async fn dispatch(command: Command) -> Result<u8, Failure> {
         Command::Join(args) => return Box::pin(enrol::join(args)).await,
         Command::Invite(args) => ask::invite(args).await,
         Command::Expel(args) => ask::expel(args).await,
+        Command::Ui(args) => ui::ui(args).await,
         Command::Up(args) => return Box::pin(up::up(args)).await,
         Command::Status(args) => return ask::status(args).await,
         Command::Members(args) => while_read(args.watch, ask::members(args)).await,
@@ -153,7 +155,7 @@ async fn dispatch(command: Command) -> Result<u8, Failure> {
         Command::Bench(args) => Box::pin(bench::bench(args)).await,
         Command::Doctor(args) => return doctor::doctor(args).await,
         Command::Keys(args) => match args.command {
-            Some(command) => generate(command),
+            Some(command) => make_key(command).await,
             None => ask::keys(&args.ask, args.json).await,
         },
         Command::Context(args) => context::context(args.command),
@@ -188,8 +190,9 @@ async fn while_read<T: Default>(
     }
 }
 
-fn generate(command: KeysCommand) -> Result<(), Failure> {
+async fn make_key(command: KeysCommand) -> Result<(), Failure> {
     let made = match command {
+        KeysCommand::Rotate(ask) => return ask::rotate(&ask).await,
         KeysCommand::Generate {
             managers: false,
             out,
@@ -207,13 +210,7 @@ fn generate(command: KeysCommand) -> Result<(), Failure> {
 }
 
 fn generate_token(rights: TokenRights, out: Option<PathBuf>) -> Result<(), Failure> {
-    let TokenRights {
-        role,
-        name,
-        prefix,
-        service,
-    } = rights;
-    let lines = token::generate(role, &name, prefix, service, out.as_deref())?;
+    let lines = token::generate(rights, out.as_deref())?;
     let screen = screen::Screen::stdout();
     screen.write(lines.as_bytes())?;
     if screen.is_a_terminal() {

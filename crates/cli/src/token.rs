@@ -6,6 +6,7 @@
 //! in it.
 
 use std::ffi::OsString;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use base64::Engine;
@@ -13,9 +14,10 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use dui::files::access::create;
 use dui::files::token;
 pub(crate) use dui::files::token::{Secret, read};
-use dui_api::{Role, Token};
+use dui_api::Token;
 use zeroize::Zeroizing;
 
+use crate::args::TokenRights;
 use crate::failure::Failure;
 
 const TOKEN_BYTES: usize = 32;
@@ -56,6 +58,19 @@ pub(crate) fn empty_file() -> Option<PathBuf> {
     }
 }
 
+/// Whether the file can be read again, also by another process.
+pub(crate) fn is_lasting(path: &Path) -> bool {
+    let is_file = match path.metadata() {
+        Ok(found) => found.file_type().is_file(),
+        // The command then reports the error of the disk.
+        Err(error) => error.kind() != ErrorKind::NotFound,
+    };
+    is_file
+        && !["/dev/stdin", "/dev/fd", "/proc"]
+            .iter()
+            .any(|it| path.starts_with(it))
+}
+
 pub(crate) fn variable(name: &str) -> Option<OsString> {
     std::env::var_os(name).filter(|value| !value.is_empty())
 }
@@ -65,26 +80,28 @@ pub(crate) fn of_file(path: &Path) -> Result<Secret, Failure> {
     token::of_file(path).map_err(Failure::usage)
 }
 
+pub(crate) fn random() -> Result<Secret, Failure> {
+    let mut bytes = Zeroizing::new([0; TOKEN_BYTES]);
+    getrandom::fill(&mut bytes[..])
+        .map_err(|error| Failure::failed(format!("no randomness: {error}")))?;
+    Ok(Secret::new(URL_SAFE_NO_PAD.encode(&bytes[..])))
+}
+
 /// Creates a token. Returns two lines: a `role:name:hash` line for the token files of nodes, and
 /// the token itself. If `out` is set, writes the token to a new file at that path, and returns only
 /// the first line.
 ///
 /// # Errors
 /// If the name or a prefix is not valid, or if the file exists or cannot be written.
-pub(crate) fn generate(
-    role: Role,
-    name: &str,
-    prefixes: Vec<String>,
-    services: Vec<String>,
-    out: Option<&Path>,
-) -> Result<Secret, Failure> {
-    let mut bytes = Zeroizing::new([0; TOKEN_BYTES]);
-    getrandom::fill(&mut bytes[..])
-        .map_err(|error| Failure::failed(format!("no randomness: {error}")))?;
-    let secret = Secret::new(URL_SAFE_NO_PAD.encode(&bytes[..]));
-    let line = Token::new(role, name, &secret).map_err(|bad| Failure::usage(bad.to_string()))?;
-    let line = line.with_prefixes(prefixes.into_iter().map(Vec::from).collect());
-    let line = line.and_then(|line| line.with_services(services));
+pub(crate) fn generate(rights: TokenRights, out: Option<&Path>) -> Result<Secret, Failure> {
+    let secret = random()?;
+    let line = Token::new(rights.role, &rights.name, &secret)
+        .map_err(|bad| Failure::usage(bad.to_string()))?;
+    let line = line.with_prefixes(rights.prefix.into_iter().map(Vec::from).collect());
+    let line = line.and_then(|line| {
+        line.with_services(rights.service)?
+            .reading(rights.read_prefix, rights.read_service)
+    });
     let line = line.map_err(|bad| Failure::usage(bad.to_string()))?;
     let secret = Secret::new(format!("{}\n", secret.as_str()));
     match out {
@@ -99,9 +116,21 @@ pub(crate) fn generate(
 #[cfg(test)]
 pub(crate) mod tests {
     #![allow(clippy::unwrap_used)]
-    use dui_api::Tokens;
+    use dui_api::{Role, Tokens};
 
     use super::*;
+
+    fn unlimited(role: Role, name: &str) -> TokenRights {
+        let [prefix, service, read_prefix, read_service] = Default::default();
+        TokenRights {
+            role,
+            name: name.into(),
+            prefix,
+            service,
+            read_prefix,
+            read_service,
+        }
+    }
 
     /// The text as Windows PowerShell writes it.
     pub(crate) fn of_powershell(text: &str) -> Vec<u8> {
@@ -111,7 +140,7 @@ pub(crate) mod tests {
 
     #[test]
     fn the_line_is_for_nodes_and_the_rest_for_the_client() {
-        let both = generate(Role::Write, "deploy", Vec::new(), Vec::new(), None).unwrap();
+        let both = generate(unlimited(Role::Write, "deploy"), None).unwrap();
         let (line, secret) = both.split_once('\n').unwrap();
         let secret = secret.trim_end();
         assert!(line.starts_with("write:deploy:"), "{line}");
@@ -127,14 +156,14 @@ pub(crate) mod tests {
     fn a_token_in_a_file_is_its_owners_alone_and_read_back() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("token");
-        let line = generate(Role::Admin, "ops", Vec::new(), Vec::new(), Some(&path)).unwrap();
+        let line = generate(unlimited(Role::Admin, "ops"), Some(&path)).unwrap();
         assert_eq!(line.lines().count(), 1);
         let secret = of_file(&path).unwrap();
         let known = Token::new(Role::Admin, "ops", &secret).unwrap();
         assert_eq!(known.to_string(), line.trim_end());
         std::fs::write(&path, of_powershell(&secret)).unwrap();
         assert_eq!(of_file(&path).unwrap(), secret);
-        let again = generate(Role::Admin, "ops", Vec::new(), Vec::new(), Some(&path)).unwrap_err();
+        let again = generate(unlimited(Role::Admin, "ops"), Some(&path)).unwrap_err();
         assert!(again.text.contains("left as it is"), "{}", again.text);
     }
 
@@ -151,6 +180,6 @@ pub(crate) mod tests {
 
     #[test]
     fn a_name_that_no_line_can_have_is_refused() {
-        assert!(generate(Role::Read, "a:b", Vec::new(), Vec::new(), None).is_err());
+        assert!(generate(unlimited(Role::Read, "a:b"), None).is_err());
     }
 }

@@ -49,6 +49,16 @@ pub struct NewToken {
     /// Limits the token to these services.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub services: Vec<String>,
+    /// Prefixes that it may only read. An empty one stands for all keys.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub read_prefixes: Vec<String>,
+    /// Services that it may only look up. `*` stands for all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub read_services: Vec<String>,
+    /// A client certificate whose issuer has the common name `dui token`, as PEM. It stands for the
+    /// token, which then has no secret.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificate: Option<String>,
     /// Limits the size of the consistent entries with its prefixes. It needs the role `write`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota_bytes: Option<u64>,
@@ -70,6 +80,12 @@ pub struct ApiToken {
     pub prefixes: Vec<String>,
     /// The services to which it is limited.
     pub services: Vec<String>,
+    /// Prefixes that it may only read. An empty one stands for all keys.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub read_prefixes: Vec<String>,
+    /// Services that it may only look up. `*` stands for all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub read_services: Vec<String>,
     /// Only if it has one: the limit for the consistent entries with its prefixes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota_bytes: Option<u64>,
@@ -285,6 +301,15 @@ impl Client {
     /// See [`Error`].
     pub async fn rollout(&self) -> Result<Rollout, Error> {
         self.json(Call::get("/v1/rollout"), OPERATE_TIMEOUT).await
+    }
+
+    /// Begins a change of the cluster key, in a cluster of `dui init`. See [`Self::rollout`].
+    ///
+    /// # Errors
+    /// Any [`Error`].
+    pub async fn rotate_key(&self) -> Result<Rollout, Error> {
+        let call = Call::new(Method::POST, "/v1/keys/rotate").repeatable();
+        self.json(call, OPERATE_TIMEOUT).await
     }
 
     /// Accepts only a node whose certificate has `name`, and is signed by an authority that the node

@@ -18,7 +18,7 @@ use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::{Body, Incoming};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::http::uri::{Authority, Scheme, Uri};
-use hyper::{Method, Request, Response};
+use hyper::{Method, Request, Response, StatusCode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -28,6 +28,7 @@ use crate::error::{Error, of_consul};
 use crate::path::{percent_encode, query};
 use crate::request_id::RequestIds;
 use crate::retry::Nodes;
+use crate::token::Token;
 use crate::watch::{Watch, WatchFilter};
 use crate::{
     Discovery, EventList, KeyList, Leader, LeaveOutcome, Manager, ManagerList, Member, MemberList,
@@ -57,14 +58,14 @@ const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// is cheap, and shares the connections.
 #[derive(Clone, Debug)]
 pub struct Client {
-    http: Http,
+    pub(crate) http: Http,
     pub(crate) reach: Reach,
     pub(crate) nodes: Arc<Nodes>,
     pub(crate) timeout: Duration,
     pub(crate) request_ids: Arc<RequestIds>,
     /// `Bearer TOKEN`, if there is a token. The value is marked as sensitive, so
     /// debug output does not show it.
-    pub(crate) authorization: Option<HeaderValue>,
+    pub(crate) token: Token,
 }
 
 /// A kind of health check that a node answers on its health port.
@@ -103,7 +104,11 @@ impl Client {
     /// address.
     pub fn of(addresses: &[impl AsRef<str>]) -> Result<Self, Error> {
         let bases = addresses.iter().map(|address| base_url(address.as_ref()));
-        let nodes = Nodes::new(bases.collect::<Result<_, _>>()?)?;
+        let mut nodes = Nodes::new(bases.collect::<Result<_, _>>()?)?;
+        nodes.lack_scheme = addresses
+            .iter()
+            .map(|it| !it.as_ref().contains("://"))
+            .collect();
         let reach = Reach::default();
         Ok(Self {
             http: reach.http(),
@@ -111,7 +116,7 @@ impl Client {
             nodes: Arc::new(nodes),
             timeout: TIMEOUT,
             request_ids: Arc::default(),
-            authorization: None,
+            token: Token::default(),
         })
     }
 
@@ -131,24 +136,32 @@ impl Client {
     /// [`Error::BadToken`] if the token is empty, or has characters that a header
     /// cannot have.
     pub fn with_token(mut self, token: &str) -> Result<Self, Error> {
-        let token = token.trim();
-        let is_text = !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic());
-        let header = HeaderValue::from_str(&format!("Bearer {token}"));
-        let mut header = header.ok().filter(|_| is_text).ok_or(Error::BadToken)?;
-        header.set_sensitive(true);
-        self.authorization = Some(header);
+        self.token = Token::bearer(token)?;
         Ok(self)
+    }
+
+    /// If a node refuses the token, calls `read` for the present one, and repeats the request with
+    /// that. Call this after [`Self::with_token`].
+    #[must_use]
+    pub fn with_token_source(
+        mut self,
+        read: impl Fn() -> Option<String> + Send + Sync + 'static,
+    ) -> Self {
+        self.token.source = Some(Arc::new(read));
+        self
     }
 
     /// Sets the certificate authorities for nodes at `https://` addresses. The client accepts a
     /// node only if one of these authorities has signed the node's certificate. `pem` is the
     /// content of a file such as `ca.pem`. It can also be the node's own self-signed certificate.
+    /// An address without a scheme then uses TLS, unless it is on loopback.
     ///
     /// # Errors
     /// [`Error::BadCertificate`] if the text has no certificate.
     #[cfg(feature = "tls")]
     pub fn with_ca(mut self, pem: &[u8]) -> Result<Self, Error> {
         self.reach.trust.set_authorities(pem)?;
+        self.nodes = self.nodes.secured().into();
         Ok(self.reconnected())
     }
 
@@ -349,8 +362,8 @@ impl Client {
         self.get::<crate::Health>(path).await.map(|_| ())
     }
 
-    pub(crate) fn authorization(&self) -> Option<&HeaderValue> {
-        self.authorization.as_ref()
+    pub(crate) fn authorization(&self) -> Option<HeaderValue> {
+        self.token.header()
     }
 
     /// Opens a connection to the node that the client uses now. Also returns the
@@ -409,7 +422,7 @@ impl Client {
     ) -> Result<T, Error> {
         let mut tries = self.nodes.tries();
         loop {
-            let address = self.nodes.current().to_owned();
+            let (address, token) = (self.nodes.current().to_owned(), self.token.header());
             let answer = async {
                 let response = self.send(&call, &address).await?;
                 body(response, &address).await
@@ -420,6 +433,7 @@ impl Client {
             };
             let now = clock::now();
             match answer {
+                Err(error) if self.token.has_replaced(&token, &error) => {}
                 Err(error) if call.method != Method::GET && tries.are_too_late(&error, now) => {
                     return Err(tries.result(error));
                 }
@@ -439,8 +453,9 @@ impl Client {
     ) -> Result<(Response<Incoming>, String), Error> {
         let mut tries = self.nodes.tries();
         loop {
-            let address = self.nodes.current().to_owned();
+            let (address, token) = (self.nodes.current().to_owned(), self.token.header());
             match within(timeout, &address, self.send(call, &address)).await {
+                Err(error) if self.token.has_replaced(&token, &error) => {}
                 Err(error) if tries.go_on(&address, &error, true).await => {}
                 Err(error) => return Err(tries.result_of_read(error)),
                 Ok(response) => return Ok((response, address)),
@@ -467,8 +482,8 @@ impl Client {
         address: &str,
     ) -> Result<Response<Incoming>, Error> {
         let mut request = call.request(payload, address)?;
-        if let Some(token) = &self.authorization {
-            request.headers_mut().insert(AUTHORIZATION, token.clone());
+        if let Some(token) = self.token.header() {
+            request.headers_mut().insert(AUTHORIZATION, token);
         }
         let response = self.http.request(request).await;
         let response = response.map_err(|error| no_answer(address, &error, !error.is_connect()))?;
@@ -476,6 +491,10 @@ impl Client {
             return Ok(response);
         }
         let status = response.status();
+        // Consul's routes refuse a token with 403.
+        if matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
+            self.token.reload().await;
+        }
         let body = body(response, address).await?;
         Err(match &*call.path {
             "/v1/txn" => of_consul(address, status.as_u16(), &body),
@@ -750,7 +769,7 @@ mod tests {
     fn a_token_is_sent_and_never_shown() {
         let client = Client::new("127.0.0.1:7777").unwrap();
         let client = client.with_token(" c2VjcmV0\r\n").unwrap();
-        let header = client.authorization.clone().unwrap();
+        let header = client.authorization().clone().unwrap();
         assert_eq!(header, "Bearer c2VjcmV0");
         assert!(!format!("{client:?}").contains("c2VjcmV0"));
         for token in ["", "two words", "two\nlines", "gr\u{fc}n"] {

@@ -10,6 +10,7 @@ use crate::client::Client;
 use crate::error::Error;
 
 const PORT: u16 = 7777;
+const TOKEN_FILE: &str = "DUI_TOKEN_FILE";
 /// A bundle of all public certificate authorities has about 256 KiB.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
@@ -21,7 +22,7 @@ impl Client {
     /// |---|---|
     /// | `DUI_ADDR` | addresses, separated by commas and tried in this order. Default 127.0.0.1 |
     /// | `DUI_CLIENT_PORT` | the port of an address that has none. Default 7777 |
-    /// | `DUI_TOKEN`, or else `DUI_TOKEN_FILE` | the token |
+    /// | `DUI_TOKEN`, or else `DUI_TOKEN_FILE` | the token. If a node refuses it, the file is read again |
     /// | `DUI_CA_FILE` | the authority of nodes at `https://` addresses, with the feature `tls` |
     /// | `DUI_CLIENT_CERT` and `DUI_CLIENT_KEY` | the files of a client certificate, likewise |
     ///
@@ -60,18 +61,32 @@ impl Variables<'_> {
                 .with_token(&token)
                 .map_err(|why| bad("DUI_TOKEN", why));
         }
+        let (Some(token), Some(path)) = (self.token_of_file()?, self.0(TOKEN_FILE)) else {
+            return Ok(client);
+        };
+        let path = std::path::absolute(&path).unwrap_or(path.into());
+        let client = client
+            .with_token(&token)
+            .map_err(|why| bad(TOKEN_FILE, why))?;
+        Ok(client.with_token_source(move || {
+            // A pipe would wait for another writer.
+            path.metadata().ok().filter(|it| it.file_type().is_file())?;
+            Variables(&|_| Some(path.clone().into()))
+                .token_of_file()
+                .ok()?
+        }))
+    }
+
+    fn token_of_file(&self) -> Result<Option<String>, Error> {
         // Lines with a colon are for nodes. In a node's container, the file may have only those.
-        let text = self.file("DUI_TOKEN_FILE")?.unwrap_or_default();
-        let lines = text.lines().filter_map(|line| line.split('#').next());
-        match lines
-            .map(str::trim)
+        let text = self.file(TOKEN_FILE)?.unwrap_or_default();
+        let mut lines = text
+            .lines()
+            .filter_map(|line| line.split('#').next())
+            .map(str::trim);
+        Ok(lines
             .find(|line| !line.is_empty() && !line.contains(':'))
-        {
-            Some(token) => client
-                .with_token(token)
-                .map_err(|why| bad("DUI_TOKEN_FILE", why)),
-            None => Ok(client),
-        }
+            .map(String::from))
     }
 
     #[cfg(feature = "tls")]
@@ -175,7 +190,7 @@ mod tests {
                 ("DUI_TOKEN", token),
             ]);
             std::fs::remove_file(&path).unwrap();
-            client.unwrap().authorization
+            client.unwrap().authorization()
         };
         let text = "\u{feff}# ours\r\nread:ann:00\r\n secret # new\r\n";
         let wide: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();

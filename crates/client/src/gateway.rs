@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 
 use crate::client::{Call, Client, no_answer, not_understood};
 use crate::error::Error;
+use crate::token::Token;
 
 /// The maximum size of a message in a stream, in bytes. A message can contain several changes. Each
 /// change has up to 1.5 MiB, or 2 MiB when it is encoded as base64.
@@ -35,9 +36,7 @@ impl Client {
     /// # Errors
     /// [`Error::BadToken`] if the token has characters that a header cannot have.
     pub fn with_gateway_token(mut self, token: &str) -> Result<Self, Error> {
-        let mut header = HeaderValue::from_str(token).map_err(|_| Error::BadToken)?;
-        header.set_sensitive(true);
-        self.authorization = Some(header);
+        self.token = Token::new(HeaderValue::from_str(token).map_err(|_| Error::BadToken)?);
         Ok(self)
     }
 

@@ -52,6 +52,7 @@ mod path;
 mod problem;
 mod query;
 mod recover;
+mod relay;
 mod request_id;
 mod retry;
 mod rights;
@@ -63,6 +64,7 @@ mod status;
 mod subject;
 mod time;
 mod timeline;
+mod token;
 mod top;
 #[cfg(feature = "tls")]
 mod trust;

@@ -43,6 +43,8 @@ const REPEAT_MAX: Duration = Duration::from_secs(300);
 pub(crate) struct Nodes {
     bases: Vec<String>,
     current: AtomicUsize,
+    /// Which addresses were given without a scheme.
+    pub(crate) lack_scheme: Vec<bool>,
 }
 
 impl Nodes {
@@ -58,6 +60,7 @@ impl Nodes {
         Ok(Self {
             bases,
             current: AtomicUsize::new(first),
+            lack_scheme: Vec::new(),
         })
     }
 
@@ -65,6 +68,27 @@ impl Nodes {
         Self {
             bases: vec![base.into()],
             current: AtomicUsize::new(0),
+            lack_scheme: Vec::new(),
+        }
+    }
+
+    /// The same nodes for a client with a CA, whose token must not cross a network in clear.
+    #[cfg(feature = "tls")]
+    pub(crate) fn secured(&self) -> Self {
+        let mut bases = self.bases.clone();
+        for (base, _) in bases.iter_mut().zip(&self.lack_scheme).filter(|it| *it.1) {
+            let place = base.trim_start_matches("http://");
+            if !place
+                .parse()
+                .is_ok_and(|it: std::net::SocketAddr| it.ip().is_loopback())
+            {
+                *base = format!("https://{place}");
+            }
+        }
+        Self {
+            bases,
+            current: self.current.load(Ordering::Relaxed).into(),
+            lack_scheme: Vec::new(),
         }
     }
 

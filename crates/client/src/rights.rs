@@ -21,6 +21,15 @@ pub struct Rights {
     /// The services that the client's token names. They need no keys.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub services: Vec<String>,
+    /// The services that it may only look up.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub read_services: Vec<String>,
+    /// Only if they differ from `read`: the shared entries that this node lets the client read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub read_shared: Vec<KeyRange>,
+    /// The same for `write`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub write_shared: Vec<KeyRange>,
 }
 
 /// A range of keys. In its texts, `%`, control characters and bytes that are not UTF-8 are

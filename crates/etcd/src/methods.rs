@@ -148,7 +148,7 @@ pub(crate) static METHODS: &[Method] = methods! {
     "/dui.Lock/List", "", Read, Long lock::list;
     "/dui.Managers/Backup", "", Admin, Responses backup::backup;
     "/grpc.health.v1.Health/Check", "", Anyone, Unary health::check;
-    "/grpc.health.v1.Health/Watch", "", Read, Responses health::watch;
+    "/grpc.health.v1.Health/Watch", "", Anyone, Responses health::watch;
 };
 
 /// Methods of etcd that dui lacks, because a `dui` command does their job. Each entry has a path
@@ -298,12 +298,13 @@ mod tests {
     }
 
     #[test]
-    fn every_method_that_needs_no_token_ends_soon() {
+    fn every_method_that_needs_no_token_ends_soon_except_the_watch_of_health() {
         let open = METHODS.iter().filter(|it| it.access == Access::Anyone);
-        for method in open {
-            let length = Found::Method(method).length();
-            assert_eq!(length, Some(Length::Short), "{}", method.path);
-        }
+        let long = open.filter(|it| Found::Method(it).length() != Some(Length::Short));
+        assert_eq!(
+            Vec::from_iter(long.map(|it| it.path)),
+            ["/grpc.health.v1.Health/Watch"]
+        );
     }
 
     #[test]

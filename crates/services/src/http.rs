@@ -110,6 +110,8 @@ impl<'a> Request<'a> {
         let usual = [
             ("Host", Some(self.origin.1)),
             ("User-Agent", Some("dui-check")),
+            // Another node on this host must not give the check its default token.
+            ("X-Dui-Check", Some("1")),
             ("Accept", Some("*/*")),
             ("Connection", Some("close")),
             ("Content-Length", length.as_deref()),

@@ -26,6 +26,12 @@ pub(crate) enum Bug {
     ConfirmsEarly,
     /// The leader calls only the first batch of the hosts that it does not know.
     CallsFew,
+    /// A manager with prepared secrets does not wait for the others.
+    FoundsAlone,
+    /// It asks no other manager for the present key.
+    KeepsFirstKey,
+    /// It passes a join on before it is in the roster itself.
+    AdmitsEarly,
 }
 
 #[cfg(test)]

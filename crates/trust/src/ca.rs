@@ -10,7 +10,7 @@ use rcgen::{
     KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SignatureAlgorithm, date_time_ymd,
 };
 
-use crate::certificate::{CannotSign, Certificate};
+use crate::certificate::{CannotSign, Certificate, TOKEN_ISSUER};
 use crate::secrets::{Secrets, id_of};
 
 /// The secrets of a new cluster.
@@ -42,6 +42,22 @@ pub fn sign(secrets: &Secrets, it: &Certificate, serial: &[u8]) -> Result<Vec<u8
     let signer = key_pair(&secrets.ca_key)?;
     let issuer = Issuer::new(authority(&signer), signer);
     let signed = params.signed_by(&PublicKey(&it.key), &issuer);
+    Ok(signed.map_err(failed)?.der().to_vec())
+}
+
+/// A certificate that stands for a token, as DER. No authority signs it, so it never passes for that
+/// of a node. Nodes know it by its hash, and the token decides when it ends.
+pub fn of_token(name: &str, private: &[u8]) -> Result<Vec<u8>, CannotSign> {
+    let key = key_pair(private)?;
+    let [mut issuer, mut params] = [authority(&key), authority(&key)];
+    issuer
+        .distinguished_name
+        .push(DnType::CommonName, TOKEN_ISSUER);
+    params.distinguished_name.push(DnType::CommonName, name);
+    params.is_ca = IsCa::ExplicitNoCa;
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+    let signed = params.signed_by(&key, &Issuer::new(issuer, &key));
     Ok(signed.map_err(failed)?.der().to_vec())
 }
 

@@ -13,6 +13,8 @@ use rustls_pki_types::ServerName;
 pub const MANAGER_NAME: &str = "manager.dui.invalid";
 /// Every node has this name.
 pub const NODE_NAME: &str = "node.dui.invalid";
+/// The common name of the issuer of a certificate that stands for a token.
+pub const TOKEN_ISSUER: &str = "dui token";
 /// How long before its making a certificate begins, for clients whose clock is behind.
 const BACKDATED: Duration = Duration::from_hours(24);
 /// The longest time between two renewals. A thief of the key can keep news from a node.

@@ -18,7 +18,7 @@ use dui_kv::roster::{Edit, Host, Refused, Standing, TokenList, Visit};
 use crate::bugs::{self, Bug};
 use crate::certificate::{CannotSign, Certificate, Validity, names_of, tls_name};
 use crate::messages::{Credentials, JoinRequest};
-use crate::secrets::{Secrets, id_of};
+use crate::secrets::{Secrets, id_of, id_of_invitation};
 
 /// The size of a public key of P-256.
 const KEY_BYTES: usize = 65;
@@ -33,6 +33,8 @@ pub struct Issuer {
     /// The name of the cluster.
     pub cluster: String,
     pub certificate_life: Duration,
+    /// Names that lead to any node, so each certificate has them.
+    pub common_names: Vec<String>,
     /// Draws a serial number, and calls `ca::sign`.
     pub sign: fn(&Secrets, &Certificate) -> Result<Vec<u8>, CannotSign>,
 }
@@ -111,10 +113,13 @@ impl Issuer {
                 .collect(),
             ..said
         };
+        let is_prepared = standing.as_ref().is_some_and(|it| it.host.is_prepared());
         Ok(Pending {
             issuer: self,
             visit: Visit {
                 authority: id_of(self.secrets.ca()),
+                first_invitation: is_prepared
+                    .then(|| id_of_invitation(&self.secrets.first_invitation())),
                 host,
                 standing,
                 may_rename: request.may_rename,
@@ -134,7 +139,10 @@ impl Issuer {
         let (secrets, host, life) = (&self.secrets, &standing.host, self.certificate_life);
         let certificate = Certificate {
             host: host.id.clone(),
-            names: names_of(host),
+            names: names_of(host)
+                .into_iter()
+                .chain(self.common_names.clone())
+                .collect(),
             key: tls_key,
             validity: Validity {
                 made_ms: wall_ms,
@@ -169,8 +177,12 @@ impl Pending<'_> {
     }
 
     /// How long to wait for the leader's verdict. `None` means not to ask.
-    pub fn patience(&self, knows_leader: bool) -> Option<Duration> {
+    ///
+    /// Until this manager `is_listed`, the roster may lack the first invitation, or still have those
+    /// of a backup.
+    pub fn patience(&self, knows_leader: bool, is_listed: bool) -> Option<Duration> {
         match (self.is_renewal(), knows_leader) {
+            (false, _) if !is_listed && !bugs::has(Bug::AdmitsEarly) => None,
             (true, false) => None,
             (false, true) => Some(JOIN_WAIT),
             (true, true) | (false, false) => Some(RENEWAL_WAIT),

@@ -41,6 +41,10 @@ pub fn id_of(bytes: &[u8]) -> String {
     })
 }
 
+pub fn id_of_invitation(secret: &[u8]) -> String {
+    id_of(secret)[..16].into()
+}
+
 /// A message behind its [`digest`], as the files of a host have it.
 pub(crate) fn with_check(message: &impl Message) -> Vec<u8> {
     let bytes = message.encode_to_vec();
@@ -89,10 +93,15 @@ impl Secrets {
         secret
     }
 
+    /// The invitation for workers that is known before the cluster exists.
+    pub fn first_invitation(&self) -> [u8; 20] {
+        self.invitation(&self.derived("dui first invitation", &[]))
+    }
+
     /// The id of the invitation, if this cluster has made it.
     pub fn invitation_id(&self, secret: &[u8]) -> Option<String> {
         let is_ours = constant_time_eq(&self.invitation(secret.get(..RANDOM_BYTES)?), secret);
-        is_ours.then(|| id_of(secret)[..16].into())
+        is_ours.then(|| id_of_invitation(secret))
     }
 
     pub(crate) fn seal(&self, standing: &Standing) -> Vec<u8> {

@@ -19,6 +19,8 @@ use crate::exchange::refusal::Refusal;
 
 /// How many characters of a request are logged.
 const REQUEST_CHARS_MAX: usize = 256;
+/// Less than any secret has, even one that is cut a little.
+const SECRET_BYTES_MIN: usize = 20;
 /// The parameters of the commands.
 const LOGGED: [&str; 10] = [
     "abandon_bootstrap",
@@ -52,6 +54,10 @@ pub(crate) struct Command {
 #[derive(Clone)]
 pub(crate) struct Created(pub(crate) String);
 
+/// The same for what it has ended. The path may have the secret instead of this name.
+#[derive(Clone)]
+pub(crate) struct Revoked(pub(crate) String);
+
 impl Command {
     /// Creates the audit record for the command in this request.
     pub(crate) fn new(name: &'static str, client: Principal, request: &Request) -> Self {
@@ -72,6 +78,9 @@ impl Command {
             .extensions()
             .get::<Created>()
             .map(|it| it.0.clone());
+        if let Some(Revoked(name)) = response.extensions().get() {
+            self.request = self.request.replacen('…', name, 1);
+        }
         let refused = response.extensions().get::<Refusal>();
         self.ended(refused.map_or("done", |refused| refused.problem().code.as_str()));
     }
@@ -83,6 +92,13 @@ impl Command {
 }
 
 fn logged(uri: &Uri) -> String {
+    if let Some(start) = ["/v1/tokens/", "/v1/invitations/"].iter().find(|it| {
+        uri.path()
+            .strip_prefix(**it)
+            .is_some_and(|rest| rest.len() >= SECRET_BYTES_MIN)
+    }) {
+        return format!("{start}…");
+    }
     let Some(query) = uri.query() else {
         return uri.path().into();
     };

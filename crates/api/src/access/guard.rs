@@ -34,6 +34,7 @@ use dui_node::service::Error;
 use tower_service::Service;
 
 use crate::access::auth::{Credential, Policy, Principal, TOKEN_START, User};
+use crate::access::own_host;
 use crate::access::sender::peer;
 use crate::access::shown::{Shown, bearer};
 use crate::access::users::Remembered;
@@ -174,7 +175,10 @@ impl Checked {
         let reads = reads(call.as_ref(), &request);
         let counted = call.and_then(|call| Counted::of(&app, &call));
         let response = match admitted {
-            Ok(Passed { in_flight, .. }) => {
+            Ok(Passed {
+                in_flight,
+                has_principal,
+            }) => {
                 let response = match call {
                     // No route serves gRPC, so the router would only cost time.
                     Some(call) if call.is_grpc() => Box::pin(etcd::handle(&app, call, request))
@@ -184,7 +188,11 @@ impl Checked {
                     None if ui::is_browser_at_root(&request) => ui::redirect(),
                     _ => unbuffered(router.call(request).await?),
                 };
-                in_flight.answered(response, reads)
+                match !has_principal && call.as_ref().is_some_and(Call::is_stream) {
+                    // It must not keep the memory that joins and logins need. HTTP/2 counts it.
+                    true => response,
+                    false => in_flight.answered(response, reads),
+                }
             }
             Err(refusal) if store::has(request.uri().path()) => store::refuse(refusal),
             Err(refusal) => refusal.into_response(),
@@ -217,6 +225,7 @@ fn reads(call: Option<&Call>, request: &Request) -> bool {
 /// Decides what can be decided without waiting.
 fn decide(app: &App, call: Option<&Call>, request: &mut Request) -> Stage {
     super::shown::adopt_token_of_query(request);
+    own_host::adopt_default_token(app, call, request);
     let credential = Shown::of(call, request).of_user(&app.policy());
     let Some(credential) = credential.filter(|_| !call.is_some_and(Call::is_open)) else {
         return Stage::Decided(admit(app, call, None, request));
@@ -418,8 +427,10 @@ fn check(
                 || ui::is_open(request) || request.uri().path() == JOIN,
                 Call::is_open,
             );
-            is_open.then_some(()).ok_or(refusal)?;
-            None
+            match is_open {
+                true => None,
+                false => Some(own_host::guest(request).ok_or(refusal)?),
+            }
         }
         Err(refusal) => return Err(refusal),
     };

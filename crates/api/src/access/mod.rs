@@ -4,6 +4,7 @@ pub(crate) mod audit;
 pub(crate) mod auth;
 pub(crate) mod guard;
 pub(crate) mod openness;
+mod own_host;
 pub(crate) mod permission;
 pub(crate) mod permit;
 pub(crate) mod rates;

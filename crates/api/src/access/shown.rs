@@ -34,16 +34,18 @@ impl<'a> Shown<'a> {
     /// `call` is set if the request is for etcd's API.
     pub(super) fn of(call: Option<&Call>, request: &'a Request) -> Self {
         let (headers, connection) = (request.headers(), request.extensions().get::<Connection>());
+        let certificate = connection.and_then(|connection| connection.certificate.as_deref());
+        let sent = bearer(headers).or_else(|| match call {
+            Some(_) => etcd::token(headers),
+            None => headers
+                .get(CONSUL_TOKEN)?
+                .to_str()
+                .ok()
+                .filter(|it| !it.is_empty()),
+        });
         Self {
-            token: bearer(headers).or_else(|| match call {
-                Some(_) => etcd::token(headers),
-                None => headers
-                    .get(CONSUL_TOKEN)?
-                    .to_str()
-                    .ok()
-                    .filter(|it| !it.is_empty()),
-            }),
-            certificate: connection.and_then(|connection| connection.certificate.as_deref()),
+            token: sent.or_else(|| certificate?.token.as_deref()),
+            certificate: certificate.filter(|it| it.token.is_none()),
         }
     }
 

@@ -313,7 +313,10 @@ pub(crate) async fn restore(
         decoded.map_err(|bad| Refusal::new(Code::BadBackup, bad.to_string()))?;
     if let Some(enrolment) = app.trust().enrolment.get()
         && enrolment.has_saved_secrets
-        && id_of(&enrolment.ca) != backup.state.kv().roster().authority()
+        && let authority = backup.state.kv().roster().authority()
+        && id_of(&enrolment.ca) != authority
+        // Prepared secrets can be new on purpose: for a move from key files, or after a theft.
+        && !(enrolment.stored.borrow().is_waiting && (authority.is_empty() || renames))
     {
         let detail = "the backup and the secrets are of different clusters: pass the two that belong together";
         return Err(Refusal::new(Code::BadBackup, detail));
@@ -326,8 +329,14 @@ pub(crate) async fn restore(
     backup.state = backup.state.having_reached(least);
     let limit = TIMEOUT + Duration::from_secs(bytes / STORED_BYTES);
     // Neither the limit nor a client that hangs up may leave it half done.
-    let node = app.handle().clone();
-    let restoring = tokio::spawn(async move { node.restore_with(backup, shared).await });
+    let own = app.clone();
+    let restoring = tokio::spawn(async move {
+        let restoring = own.handle().restore_with(backup, shared);
+        match own.trust().enrolment.get() {
+            Some(enrolment) => enrolment.restore(restoring).await,
+            None => restoring.await,
+        }
+    });
     let restored = async {
         restoring
             .await

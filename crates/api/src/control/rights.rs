@@ -38,7 +38,17 @@ pub(crate) async fn rights(
     shown.name = name.as_deref().map(str::to_owned);
     shown.role = rights.level().as_str().into();
     (shown.read, shown.write) = (ranges(rights.readable()), ranges(rights.writable()));
-    // Each node judges services by itself.
+    // Each node judges shared entries and services by itself.
+    let differing = |own: &KeySet, known| {
+        if own == known {
+            Vec::new()
+        } else {
+            ranges(own)
+        }
+    };
+    shown.read_shared = differing(client.rights().readable(), rights.readable());
+    shown.write_shared = differing(client.rights().writable(), rights.writable());
+    shown.read_services = client.read_services().into();
     shown.services = client.services().into();
     shown
         .services

@@ -71,6 +71,10 @@ impl Call {
         self.access == Access::Anyone
     }
 
+    pub(crate) fn is_stream(&self) -> bool {
+        self.length == Length::Stream
+    }
+
     /// Whether the request changes nothing.
     pub(crate) fn reads(&self) -> bool {
         matches!(self.access, Access::Anyone | Access::Read)

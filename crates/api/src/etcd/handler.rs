@@ -106,7 +106,7 @@ pub(crate) async fn handle(
     }
     // If the request may have changed something, the client must get the response, even
     // a very large one. So only responses to reads are charged to the memory budget.
-    let in_flight = in_flight.filter(|_| call.reads());
+    let in_flight = in_flight.filter(|_| call.reads() && client.principal.is_some());
     Ok(response.map(|body| {
         let answer = Answer::new(body, protocol, in_flight, client, slots);
         Body::new(answer)

@@ -159,7 +159,11 @@ async fn connection(stream: TcpStream, peer: SocketAddr, accepted: Accepted, mut
         return;
     };
     // The future `refused` is boxed to save memory, because few clients have a certificate.
-    let shown = begun.stream.certificates().map(<[_]>::to_vec);
+    let shown = begun
+        .certificate
+        .as_ref()
+        .and(begun.stream.certificates())
+        .map(<[_]>::to_vec);
     let refused = shown.map(|shown| Box::pin(accepted.port.clone().refuses(shown)));
     let place = Arc::new(accepted.place);
     let session = Session {

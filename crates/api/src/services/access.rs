@@ -23,17 +23,16 @@ pub fn service_prefix(name: &str) -> String {
 /// Whether the client may use a service, or without a `name` all of them.
 pub(crate) fn may(client: &Principal, level: Level, name: Option<&str>) -> bool {
     let prefix = name.map_or_else(|| PREFIX.into(), service_prefix);
-    let is_named = |name: &str| {
-        client
-            .services()
-            .iter()
-            .any(|it| it.eq_ignore_ascii_case(name))
+    let is_among = |all: &[String]| {
+        all.iter()
+            .any(|it| it == "*" || name.is_some_and(|name| it.eq_ignore_ascii_case(name)))
     };
     client
         .rights()
         .allow(level, Span::prefix(prefix.as_bytes()).keys())
         || level <= client.role().into()
-            && (name.is_some_and(is_named) || client.has_all_services())
+            && (is_among(client.services()) || client.has_all_services())
+        || level <= Level::Read && is_among(client.read_services())
 }
 
 pub(crate) fn check(
@@ -53,9 +52,8 @@ pub(crate) fn check(
 
 fn refusal(app: &App, client: &Principal, level: Level, what: &str) -> Refusal {
     let (who, level) = (client.name().unwrap_or_default(), level.as_str());
-    let detail = format!(
-        "'{who}' may not {level} {what}: use a token from \"dui token generate --service\""
-    );
+    let detail =
+        format!("'{who}' may not {level} {what}: use a token from \"dui token create --service\"");
     let asked = Asked {
         principal: client.name(),
         operation: Some(level),

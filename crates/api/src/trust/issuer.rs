@@ -63,13 +63,16 @@ impl App {
         let pending = issuer.verify(request, from).map_err(refusal)?;
         let (service, is_renewal) = (self.handle().service(), pending.is_renewal());
         let leader = self.handle().consistent().leader(Duration::ZERO).await;
-        let answer = match pending.patience(leader.is_ok()) {
+        let is_listed = enrolment.stored.borrow().is_listed;
+        let answer = match pending.patience(leader.is_ok(), is_listed) {
             Some(time) => {
                 let service = service.clone().with_timeout(time);
                 let answer = service.roster(Some(pending.edit()), Wish::TokenList).await;
                 answer.map_err(|why| why.to_string())
             }
-            None => Err(leader.err().map(|why| why.to_string()).unwrap_or_default()),
+            None => Err(leader
+                .err()
+                .map_or("its cluster only begins".into(), |why| why.to_string())),
         };
         let issued = match answer {
             Ok(mut answer) => {

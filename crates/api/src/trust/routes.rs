@@ -10,16 +10,19 @@ use dui_client::{
     NewToken, Problem, Protection, Rollout, TokenList, parse_duration, rfc3339,
 };
 use dui_kv::roster::{self, Edit, Host, Target};
+use dui_node::service::Error;
 use dui_node::service::roster::{Answer, Wish};
 use dui_trust::certificate::{pem, tls_name};
 use dui_trust::issuer;
 use dui_trust::join_token::{JoinToken, Kind};
 use dui_trust::secrets::digest;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 use serde::de::DeserializeOwned;
 
 use super::issuer::refusal;
 use super::system::{now, random};
-use crate::access::audit::Created;
+use crate::access::audit::{Created, Revoked};
 use crate::access::auth::{LOCAL, Role, Token};
 use crate::app::App;
 use crate::consistent::{unread, unwritten};
@@ -31,6 +34,7 @@ use crate::exchange::extract::Segment;
 use crate::exchange::openapi::{Always, Rostered};
 use crate::exchange::refusal::{Refusal, short};
 use crate::queries::live;
+use crate::server::tls::name::token_of;
 
 /// Room for 64 prefixes of 256 bytes, in JSON.
 pub(crate) const TOKEN_BYTES_MAX: usize = 128 << 10;
@@ -119,15 +123,24 @@ pub(crate) async fn create_token(
     let new: NewToken = parse(&body)?;
     let mut join_token = join_token(&app, Kind::Client, [0; 20]);
     join_token.secret.copy_from_slice(&entropy()?[..20]);
-    let line = Token::new(
-        new.role.parse::<Role>().map_err(bad)?,
-        &new.name,
-        &join_token.api_token(),
-    )
-    .map_err(bad)?;
+    let secret = match &new.certificate {
+        None => join_token.api_token(),
+        Some(text) => CertificateDer::from_pem_slice(text.as_bytes())
+            .ok()
+            .as_ref()
+            .and_then(token_of)
+            .ok_or_else(|| {
+                bad("certificate: expected one of \"dui token create --certificate\"")
+            })?,
+    };
+    let line =
+        Token::new(new.role.parse::<Role>().map_err(bad)?, &new.name, &secret).map_err(bad)?;
     let line = line.with_prefixes(new.prefixes.into_iter().map(Vec::from).collect());
     let line = line
-        .and_then(|it| it.with_services(new.services))
+        .and_then(|it| {
+            it.with_services(new.services)?
+                .reading(new.read_prefixes, new.read_services)
+        })
         .map_err(bad)?;
     let line = line
         .with_quota(new.quota_bytes)
@@ -165,7 +178,9 @@ pub(crate) async fn create_token(
             .unwrap_or(&row),
     );
     join_token.addresses = addresses(&app, &token_list).await?;
-    (shown.token, shown.context) = (Some(join_token.api_token()), Some(join_token.text()));
+    if new.certificate.is_none() {
+        (shown.token, shown.context) = (Some(secret), Some(join_token.text()));
+    }
     let created = Created(format!("{}:{}", shown.role, shown.name));
     Ok((Extension(created), Json(shown)))
 }
@@ -175,7 +190,7 @@ pub(crate) async fn create_token(
 /// The answer waits up to a second until all nodes refuse it, and names those that may not yet.
 #[utoipa::path(
     delete, path = "/v1/tokens/{name}", operation_id = "revokeToken", tag = "access",
-    params(("name" = String, Path, description = "The name of the token")),
+    params(("name" = String, Path, description = "The name of the token, or the SHA-256 of its secret")),
     responses(
         (status = 200, body = Rollout, description = "The token is revoked"),
         (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_request`"),
@@ -186,11 +201,22 @@ pub(crate) async fn create_token(
 )]
 pub(crate) async fn revoke_token(
     State(app): State<App>,
-    Segment(name): Segment,
-) -> Result<Json<Rollout>, Refusal> {
-    call(&app, Some(Edit::RevokeToken(name)), Wish::Progress)
-        .await
-        .map(shown_rollout)
+    Segment(text): Segment,
+) -> Result<(Extension<Revoked>, Json<Rollout>), Refusal> {
+    let all = call(&app, None, Wish::TokenList).await?.token_list.tokens;
+    let is_meant = |it: &&roster::Token| {
+        it.line
+            .parse::<Token>()
+            .is_ok_and(|it| it.is_meant_by(&text))
+    };
+    let found = all
+        .iter()
+        .find(|it| it.name == text)
+        .or_else(|| all.iter().find(is_meant));
+    // Any other text may be a secret, which the leader would log.
+    let name = found.map(|it| it.name.clone()).unwrap_or_default();
+    let answer = call(&app, Some(Edit::RevokeToken(name.clone())), Wish::Progress).await?;
+    Ok((Extension(Revoked(name)), shown_rollout(answer)))
 }
 
 /// The invitations with which a host can still join.
@@ -250,11 +276,22 @@ pub(crate) async fn invite(
 pub(crate) async fn revoke_invitation(
     State(app): State<App>,
     Segment(id): Segment,
-) -> Result<Json<Invitation>, Refusal> {
-    let mut answer = call(&app, Some(Edit::RevokeInvitation(id)), Wish::TokenList).await?;
-    Ok(Json(shown_invitation(
-        answer.invitations.pop().unwrap_or_default(),
-    )))
+) -> Result<(Extension<Revoked>, Json<Invitation>), Refusal> {
+    let id = Some(id)
+        .filter(|it| u64::from_str_radix(it, 16).is_ok())
+        .unwrap_or_default();
+    let mut answer = call(
+        &app,
+        Some(Edit::RevokeInvitation(id.clone())),
+        Wish::TokenList,
+    )
+    .await?;
+    Ok((
+        Extension(Revoked(id)),
+        Json(shown_invitation(
+            answer.invitations.pop().unwrap_or_default(),
+        )),
+    ))
 }
 
 /// The hosts that can get the cluster key, whether their nodes run or not.
@@ -310,6 +347,26 @@ pub(crate) async fn expel(
     it.same_invitation
         .extend(answer.hosts.into_iter().map(shown_host));
     Ok(Json(it))
+}
+
+/// Change the cluster key on all nodes. `GET /v1/rollout` shows when that is done.
+#[utoipa::path(
+    post, path = "/v1/keys/rotate", operation_id = "rotateKey", tag = "access",
+    responses(
+        (status = 200, body = Rollout, description = "The change has begun"),
+        (status = 409, body = Problem, content_type = "application/problem+json", description = "`own_files`"),
+        Always,
+        Rostered,
+    )
+)]
+pub(crate) async fn rotate(State(app): State<App>) -> Result<Json<Rollout>, Refusal> {
+    match call(&app, Some(Edit::Rotate(true)), Wish::TokenList).await? {
+        // An older leader overlooks the edit.
+        Answer { steps_left: 0, .. } => Err(unwritten(Error::Unsupported(
+            "the leader cannot change the key on demand: upgrade it".into(),
+        ))),
+        answer => Ok(shown_rollout(answer)),
+    }
 }
 
 /// How far the latest change of the tokens or of the cluster key has come.
@@ -439,11 +496,13 @@ fn shown_token(row: &roster::Token) -> ApiToken {
     let mut it = ApiToken::default();
     if let Ok(line) = row.line.parse::<Token>() {
         it.role = line.role().as_str().into();
-        it.prefixes.extend(
-            line.prefixes()
-                .iter()
-                .map(|it| String::from_utf8_lossy(it).into()),
-        );
+        let texts = |all: &[Vec<u8>]| {
+            all.iter()
+                .map(|it| String::from_utf8_lossy(it).into())
+                .collect()
+        };
+        (it.prefixes, it.read_prefixes) = (texts(line.prefixes()), texts(line.read_prefixes()));
+        it.read_services = line.read_services().into();
         it.services = line.services().into();
         it.quota_bytes = line.rights().quota_bytes();
     }
@@ -464,7 +523,7 @@ fn shown_host(row: Host) -> JoinedHost {
     let mut it = JoinedHost::default();
     (it.id, it.name, it.role, it.ip) = (row.id, row.name, role(row.is_manager), row.ip);
     it.joined_at = rfc3339(row.joined_ms);
-    it.invitation = Some(row.invitation).filter(|it| !it.is_empty());
+    it.invitation = Some(row.invitation).filter(|it| !["", Host::PREPARED].contains(&&**it));
     it
 }
 

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
+use axum::http::HeaderValue;
 use dui_kv::roster::TokenList;
 use dui_trust::host::renewer::Stored;
 use dui_trust::issuer::Issuer;
@@ -21,6 +22,24 @@ pub struct Enrolment {
     pub has_saved_secrets: bool,
     /// What the host has on its disk. Its node uses the keys of that step, or newer ones.
     pub stored: watch::Receiver<Stored>,
+    /// Tells the renewer that a restore begins, or has failed.
+    pub restores: watch::Sender<bool>,
+}
+
+impl Enrolment {
+    /// Runs a restore. A manager that waits for others first gives up its keys.
+    pub(crate) async fn restore<T, E>(
+        &self,
+        restoring: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, E> {
+        let begins = self.stored.borrow().is_waiting && !self.restores.send_replace(true);
+        _ = self.stored.clone().wait_for(|it| !it.is_waiting).await;
+        let restored = restoring.await;
+        if begins && restored.is_err() {
+            self.restores.send_replace(false);
+        }
+        restored
+    }
 }
 
 #[derive(Debug, Default)]
@@ -30,6 +49,8 @@ pub(crate) struct Trust {
     pub(crate) token_list: watch::Sender<Option<Arc<TokenList>>>,
     /// There may be a newer token list.
     pub(crate) outdated: Notify,
+    /// The header for programs on this host that send no token.
+    pub(crate) default_token: watch::Sender<Option<HeaderValue>>,
     sources: Mutex<Sources>,
 }
 

@@ -177,7 +177,7 @@ async fn a_stranger_that_reads_its_refusals_keeps_its_connection() {
         let answer = http2.send(this.unwrap()).await;
         assert_eq!(answer.status(), StatusCode::UNAUTHORIZED);
         answer.into_body().collect().await.unwrap();
-        let watch = call("/grpc.health.v1.Health/Watch", None, Body::empty());
+        let watch = call("/etcdserverpb.Watch/Watch", None, Body::empty());
         assert_eq!(http2.send(watch).await.headers()["grpc-status"], "3");
     };
     for _ in 0..20 {

@@ -24,6 +24,18 @@ const unreachable = () => new Problem(0, "unreachable", "the node does not answe
 const heldBack = () => new Problem(504, "held_back", "the node answers, but its stream of events does not arrive. " +
   "If there is a proxy, turn off its buffering (in nginx: proxy_buffering off)");
 
+/** The link of `dui ui` brings a token. It must not stay in the address. */
+function takeLogin() {
+  const token = /^#login=([\w-]+)$/.exec(location.hash)?.[1];
+  if (token) {
+    setToken(token);
+    history.replaceState(null, "", location.pathname);
+  }
+  return token;
+}
+takeLogin();
+addEventListener("hashchange", () => takeLogin() && location.reload());
+
 export const hasToken = () => sessionStorage.getItem(TOKEN) !== null;
 
 /** @param {string | null} token */

@@ -110,8 +110,11 @@ function tokens(protection, ownName, q) {
 }
 
 /** @param {ApiToken} it */
-function limits({prefixes, services}) {
-  const all = [...prefixes.map(it => `keys ${visible(it)}`), ...services.map(it => `service ${it}`)];
+function limits({prefixes, services, read_prefixes: keys = [], read_services: names = []}) {
+  const all = [
+    ...prefixes.map(it => `keys ${visible(it)}`), ...services.map(it => `service ${it}`),
+    ...keys.map(it => (it ? `read keys ${visible(it)}` : "read all keys")), ...names.map(it => `read service ${it}`),
+  ];
   return all.length ? chips(all) : "–";
 }
 

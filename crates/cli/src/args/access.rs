@@ -61,7 +61,7 @@ pub(crate) struct ShowArgs {
 pub(crate) struct RevokeArgs {
     #[command(flatten)]
     pub(crate) ask: Ask,
-    /// As in the first column of the list.
+    /// As in the first column of the list, or the secret itself.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub(crate) which: String,
     /// Prints JSON, in the form of the HTTP API.
@@ -123,10 +123,10 @@ pub(crate) struct TlsArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TlsCommand {
-    /// Prints the certificate of the cluster's own authority, for curl, etcdctl and browsers.
+    /// Prints the certificate of the cluster's own authority, for programs such as curl and etcdctl.
     ///
-    /// The cluster's administrators can have it sign any name. So add it only to a browser profile
-    /// that you use for the dashboard, and not to the authorities of your system.
+    /// The cluster's administrators can have it sign any name. So add it neither to a browser nor to
+    /// the authorities of your system. "dui ui" shows the dashboard without it.
     Ca(Ask),
     /// Makes a certificate authority, a node certificate and a client certificate, valid for a
     /// year.
@@ -163,9 +163,15 @@ pub(crate) struct TokenRights {
     /// Limits the token to the keys that begin with this text. Repeat it for more prefixes.
     #[arg(long)]
     pub(crate) prefix: Vec<String>,
-    /// Limits the token to this service. Repeat it for more, or combine it with --prefix.
+    /// Limits the token to this service, or with '*' to all. Repeat it for more, or combine it with --prefix.
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) service: Vec<String>,
+    /// Like --prefix, but only for reading. '' stands for all keys.
+    #[arg(long, value_name = "PREFIX")]
+    pub(crate) read_prefix: Vec<String>,
+    /// Like --service, but only for lookups.
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) read_service: Vec<String>,
 }
 
 #[derive(Debug, Args)]
@@ -183,7 +189,22 @@ pub(crate) struct CreateArgs {
     /// Writes the token to a new file, which only its owner can read, and prints no secret.
     #[arg(long, value_name = "FILE", conflicts_with = "json")]
     pub(crate) out: Option<PathBuf>,
+    /// Gives the token as a client certificate: writes client.pem, client.key and ca.pem to this directory.
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["json", "out"])]
+    pub(crate) certificate: Option<PathBuf>,
     /// Prints JSON, in the form of the HTTP API.
     #[arg(long)]
     pub(crate) json: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct UiArgs {
+    #[command(flatten)]
+    pub(crate) ask: Ask,
+    /// The port on 127.0.0.1 [default: any free one].
+    #[arg(long, value_name = "PORT")]
+    pub(crate) port: Option<u16>,
+    /// Only prints the link.
+    #[arg(long)]
+    pub(crate) no_open: bool,
 }

@@ -24,8 +24,8 @@ pub(crate) struct Address {
         help_heading = HEADING
     )]
     pub(crate) addr: Vec<String>,
-    /// For an https:// address: PEM file with the certificate authority (CA) that signed the
-    /// certificate of the node.
+    /// PEM file with the certificate authority (CA) that signed the certificate of the node. An
+    /// address without a scheme then uses TLS, unless it is on loopback.
     #[arg(
         long,
         env = "DUI_CA_FILE",

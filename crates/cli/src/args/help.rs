@@ -16,6 +16,7 @@ const GROUPS: &[(&str, &[&str])] = &[
         "See the cluster",
         &[
             "status",
+            "ui",
             "members",
             "leader",
             "managers",
@@ -129,6 +130,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("views", &["dui views --watch"]),
     ("why", &["dui why ann"]),
     ("timeline", &["dui timeline"]),
+    ("ui", &["dui ui", "dui ui --context prod --no-open"]),
     ("top", &["dui top", "dui top --json"]),
     (
         "endpoints",

@@ -20,6 +20,8 @@ pub(crate) struct KeysArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeysCommand {
+    /// Changes the cluster key on all nodes of a cluster of "dui init".
+    Rotate(Ask),
     /// Makes a new cluster key: 32 random bytes in base64.
     Generate {
         /// Makes a managers' key instead. Give the result only to managers, as their

@@ -5,9 +5,12 @@ use std::time::Duration;
 
 use dui::files::access::create;
 use dui::files::save::save;
+use dui_api::{Role, Token};
 use dui_client::{NewInvitation, NewToken};
 use dui_trust::join_token::JoinToken;
+use dui_trust::secrets::id_of_invitation;
 
+use super::certificate;
 use super::client::client;
 use super::status::size;
 use crate::args::{Ask, CreateArgs, InviteArgs, InviteCommand, RevokeArgs, ShowArgs, TokenRights};
@@ -25,7 +28,12 @@ pub(crate) async fn invite(args: InviteArgs) -> Result<(), Failure> {
         Some(InviteCommand::List(args)) => invitations(args).await,
         Some(InviteCommand::Hosts(args)) => hosts(args).await,
         Some(InviteCommand::Revoke(args)) => {
-            let it = client(&args.ask)?.revoke_invitation(&args.which).await?;
+            let id = match join_token_in(&args.which) {
+                None if u64::from_str_radix(&args.which, 16).is_ok() => args.which,
+                // Any other text may be a secret too.
+                line => id_of_invitation(&line.map(|it| it.secret).unwrap_or_default()),
+            };
+            let it = client(&args.ask)?.revoke_invitation(&id).await?;
             let text = || {
                 Text::line(format!(
                     "{} is revoked; hosts that have joined with it: {}",
@@ -111,9 +119,15 @@ pub(crate) async fn create_token(args: CreateArgs) -> Result<(), Failure> {
         name,
         prefix,
         service,
+        read_prefix,
+        read_service,
     } = args.rights;
     (new.name, new.role, new.ttl) = (name, role.as_str().into(), args.ttl.map(written));
     (new.prefixes, new.services, new.quota_bytes) = (prefix, service, args.quota);
+    (new.read_prefixes, new.read_services) = (read_prefix, read_service);
+    if let Some(dir) = &args.certificate {
+        return Ok(screen.print(&certificate::create(&client, new, dir).await?)?);
+    }
     if let Some(path) = &args.out {
         // The secret comes only once, so the file must be known to work.
         create(path, "").map_err(Failure::failed)?;
@@ -179,6 +193,16 @@ pub(crate) async fn tokens(args: ShowArgs) -> Result<(), Failure> {
         let prefixes = it.prefixes.iter().map(|it| format!("prefix {it}"));
         let limits: Vec<_> = prefixes
             .chain(it.services.iter().map(|it| format!("service {it}")))
+            .chain(
+                it.read_prefixes
+                    .iter()
+                    .map(|it| format!("read prefix '{it}'")),
+            )
+            .chain(
+                it.read_services
+                    .iter()
+                    .map(|it| format!("read service {it}")),
+            )
             .chain(it.quota_bytes.map(|it| format!("quota {}", size(it))))
             .collect();
         let end = it
@@ -201,16 +225,41 @@ pub(crate) async fn tokens(args: ShowArgs) -> Result<(), Failure> {
 }
 
 pub(crate) async fn revoke_token(args: RevokeArgs) -> Result<(), Failure> {
-    let rollout = client(&args.ask)?.revoke_token(&args.which).await?;
+    let client = client(&args.ask)?;
+    let is_name = client
+        .tokens()
+        .await?
+        .tokens
+        .iter()
+        .any(|it| it.name == args.which);
+    let hash = hash_of(&args.which).filter(|_| !is_name);
+    let which = if hash.is_some() {
+        "the token"
+    } else {
+        &args.which
+    };
+    let rollout = client
+        .revoke_token(hash.as_deref().unwrap_or(which))
+        .await?;
     let text = match [&rollout.waiting[..], &rollout.absent].concat().as_slice() {
-        [] => format!("{} is revoked on all nodes", args.which),
+        [] => format!("{which} is revoked on all nodes"),
         late => format!(
-            "{} is revoked. These nodes may accept it until they reach the managers: {}",
-            args.which,
+            "{which} is revoked. These nodes may accept it until they reach the managers: {}",
             some_of(late)
         ),
     };
     Screen::stdout().answer(args.json, &rollout, || Text::line(text))
+}
+
+/// The text may be a secret. Proxies and older nodes would log one that is in a URL.
+fn hash_of(text: &str) -> Option<String> {
+    let secret = join_token_in(text).map_or(text.trim().into(), |it| it.api_token());
+    let line = Token::new(Role::Read, "any", &secret).ok()?.to_string();
+    Some(line.rsplit_once(':')?.1.into())
+}
+
+fn join_token_in(line: &str) -> Option<JoinToken> {
+    line.split_whitespace().find_map(|it| it.parse().ok())
 }
 
 pub(crate) async fn ca(ask: &Ask) -> Result<(), Failure> {

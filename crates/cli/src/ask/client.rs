@@ -141,10 +141,17 @@ impl Target {
             self.token = Some(login.token(self.anonymous()?)?);
             self.token_file = None;
         }
-        Ok(match &self.token {
-            Some(token) => self.anonymous()?.with_token(token)?,
-            None => self.anonymous()?,
-        })
+        let Some(token) = &self.token else {
+            return self.anonymous();
+        };
+        let (client, file) = (
+            self.anonymous()?.with_token(token)?,
+            self.token_file.clone(),
+        );
+        Ok(client.with_token_source(move || {
+            let file = file.as_deref().filter(|it| token::is_lasting(it))?;
+            Some(token::read(file).ok()??.as_str().into())
+        }))
     }
 
     fn client_or_local(&mut self) -> Result<Client, Failure> {

@@ -1,4 +1,4 @@
-//! Expel: `dui expel` shuts a host out, and follows the change of the cluster key.
+//! Expel: `dui expel` shuts a host out. It and `dui keys rotate` follow the change of the cluster key.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::access::some_of;
 use super::client::client;
-use crate::args::ExpelArgs;
+use crate::args::{Ask, ExpelArgs};
 use crate::failure::Failure;
 use crate::screen::Screen;
 use crate::text::Text;
@@ -54,6 +54,19 @@ pub(crate) async fn expel(args: ExpelArgs) -> Result<(), Failure> {
     let rollout = followed?;
     let late = some_of(&rollout.waiting);
     screen.answer(args.json, &Done { expulsion, rollout }, Text::default)?;
+    confirmed(&late)
+}
+
+pub(crate) async fn rotate(ask: &Ask) -> Result<(), Failure> {
+    let (client, screen) = (client(ask)?, Screen::stdout());
+    let say = |line: &str| screen.print(&Text::line(line));
+    client.rotate_key().await?;
+    let rollout = follow(&client, &say).await?;
+    say("Make a new backup: the older ones do not know the new key.")?;
+    confirmed(&some_of(&rollout.waiting))
+}
+
+fn confirmed(late: &str) -> Result<(), Failure> {
     match late.is_empty() {
         true => Ok(()),
         false => Err(Failure::failed(format!(
@@ -136,6 +149,7 @@ fn remarks(expulsion: &Expulsion) -> Vec<String> {
             "  strangers in \"dui invite list\" and \"dui invite hosts\";",
             "- its certificate, which is valid for its own address and names until it expires.",
             "Make a new backup: the older ones know neither this expulsion nor the new key.",
+            "If new workers start with the revoked line, replace it: \"dui invite --ttl 3650d >worker.join\".",
         ],
     };
     all.extend(lines.iter().map(|it| (*it).to_owned()));

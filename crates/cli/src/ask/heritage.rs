@@ -2,7 +2,6 @@
 
 use std::ffi::OsString;
 use std::fs::File;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf, absolute};
 
 use dui_client::Client;
@@ -46,7 +45,7 @@ impl Heritage {
             // A path is better than the secret, which a dump of the environment would show.
             let file = target
                 .token_file
-                .filter(|it| is_lasting(it))
+                .filter(|it| token::is_lasting(it))
                 .and_then(whole);
             variables.push(("DUI_TOKEN", file.is_none().then(|| token.trim().into())));
             variables.push(("DUI_TOKEN_FILE", file));
@@ -78,17 +77,4 @@ impl Heritage {
 /// The command may change its directory.
 fn whole(path: impl AsRef<Path>) -> Option<OsString> {
     absolute(path).ok().map(PathBuf::into_os_string)
-}
-
-/// Whether another process can read the same there.
-fn is_lasting(path: &Path) -> bool {
-    let is_file = match path.metadata() {
-        Ok(found) => found.file_type().is_file(),
-        // The command then reports the error of the disk.
-        Err(error) => error.kind() != ErrorKind::NotFound,
-    };
-    is_file
-        && !["/dev/stdin", "/dev/fd", "/proc"]
-            .iter()
-            .any(|it| path.starts_with(it))
 }

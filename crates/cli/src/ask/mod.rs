@@ -4,6 +4,7 @@
 
 mod access;
 mod acts;
+mod certificate;
 mod client;
 mod cluster;
 mod consistent;
@@ -59,7 +60,7 @@ pub(crate) use endpoints::endpoints;
 pub(crate) use entries::write_options;
 pub(crate) use entries::{delete, get, list, put};
 pub(crate) use events::{event, events};
-pub(crate) use expel::expel;
+pub(crate) use expel::{expel, rotate};
 pub(crate) use export::export;
 pub(crate) use heir::inherited;
 pub(crate) use held::{elect, lock};

@@ -16,14 +16,31 @@ pub(crate) async fn rights(args: RightsArgs) -> Result<(), Failure> {
     let name = rights.name.as_deref().unwrap_or("-");
     let mut text = Text::line(format!("name   {name}"));
     text.push(Text::line(format!("role   {}", rights.role)));
-    for (what, ranges) in [("read ", &rights.read), ("write", &rights.write)] {
+    let both = [
+        ("read ", &rights.read, &rights.read_shared),
+        ("write", &rights.write, &rights.write_shared),
+    ];
+    for (what, ranges, shared) in both {
+        let kind = if shared.is_empty() {
+            ""
+        } else {
+            " of consistent entries"
+        };
         let none = ranges.is_empty().then(|| "no keys".to_owned());
-        for keys in ranges.iter().map(described).chain(none) {
+        let own = ranges.iter().map(described).chain(none).map(|it| it + kind);
+        for keys in shared
+            .iter()
+            .map(|it| described(it) + " of shared entries")
+            .chain(own)
+        {
             text.push(Text::line(format!("{what}  {keys}")));
         }
     }
     for service in &rights.services {
         text.push(Text::line(format!("{:5}  service {service}", rights.role)));
+    }
+    for service in &rights.read_services {
+        text.push(Text::line(format!("read   service {service}")));
     }
     Ok(Screen::stdout().print(&text)?)
 }

@@ -1,5 +1,6 @@
 //! Enrol: `dui init` and `dui join`. Both are `dui run` with one more setting.
 
+mod install;
 mod sandbox;
 mod systemd;
 
@@ -12,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use clap::CommandFactory;
 use dui::Config;
 use dui::files::access::unreadable;
 use dui::files::text_file;
@@ -23,11 +25,11 @@ use futures_util::FutureExt;
 use tokio::time::sleep;
 use zeroize::Zeroizing;
 
-use crate::args::{Address, InitArgs, JoinArgs, RunArgs};
+use crate::args::{Address, Cli, InitArgs, JoinArgs, RunArgs};
 use crate::failure::Failure;
 use crate::run::{Then, run};
 use crate::screen::Screen;
-use crate::settings::Way;
+use crate::settings::{Way, load_for};
 use crate::text::Text;
 use crate::{ask, backup, stderr};
 
@@ -42,6 +44,18 @@ struct Saved {
 }
 
 pub(crate) async fn init(args: InitArgs) -> Result<u8, Failure> {
+    if let Some(dir) = args.prepare {
+        return prepare(&dir, args.run).map(|()| 0);
+    } else if let (Some(secrets), None) = (&args.secrets, &args.restore) {
+        // Its output goes to a log, so it prints no lines.
+        return start(
+            args.run,
+            Way::Prepared(secrets.clone()),
+            "manager",
+            args.systemd,
+        )
+        .await;
+    }
     let way = if args.restore.is_some() {
         Way::Restore(args.secrets)
     } else {
@@ -94,12 +108,38 @@ pub(crate) async fn join(args: JoinArgs) -> Result<u8, Failure> {
     } else {
         "worker"
     };
-    match args.systemd {
-        true => systemd::hand_over(args.run.flags, Way::Join(token), role)
-            .await
-            .map(|_| 0),
-        false => run(by(args.run, Way::Join(token)), None).await,
+    start(args.run, Way::Join(token), role, args.systemd).await
+}
+
+async fn start(args: RunArgs, way: Way, role: &str, is_service: bool) -> Result<u8, Failure> {
+    match is_service {
+        true => systemd::hand_over(args.flags, way, role).await.map(|_| 0),
+        false => run(by(args, way), None).await,
     }
+}
+
+fn prepare(dir: &Path, args: RunArgs) -> Result<(), Failure> {
+    let loaded = load_for(
+        &args.flags.by(Way::Init),
+        args.start.config.as_deref(),
+        Cli::command,
+    );
+    let loaded = loaded.map_err(|it| Failure::config(it.join("\n")))?;
+    dui::host::prepare(dir, &loaded.config).map_err(Failure::failed)?;
+    let join = loaded
+        .texts()
+        .find(|it| it.0 == "join" && !it.2.is_empty())
+        .map_or("MANAGERS", |it| it.2);
+    let lines = [
+        &format!("{} has the files of the cluster:", dir.display()),
+        &format!(
+            "    dui.secrets  only for managers: dui init --secrets dui.secrets --join {join}"
+        ),
+        "    worker.join  for workers: dui join --join-token-file worker.join",
+        "    ca.pem       for clients",
+        "Keep a copy of dui.secrets: a restore needs it. Whoever reads it owns the cluster.",
+    ];
+    Ok(Screen::stdout().print(&lines.into_iter().map(Text::line).collect())?)
 }
 
 fn by(args: RunArgs, way: Way) -> RunArgs {

@@ -17,6 +17,7 @@ use dui::host::home::Home;
 use dui::{Error, Server};
 use nix::unistd::geteuid;
 
+use super::install::{SETTINGS, install, is_ours};
 use super::sandbox::{self, DATA};
 use crate::args::Cli;
 use crate::failure::Failure;
@@ -27,20 +28,23 @@ use crate::settings::{Flags, Loaded, Way, load_for};
 use crate::text::Text;
 
 const UNIT: &str = "dui.service";
-const SETTINGS: &str = "/etc/dui/dui.toml";
 const DROP_INS: &str = "/etc/systemd/system/dui.service.d";
 
 /// Returns the address of the node's client port.
 pub(super) async fn hand_over(flags: Flags, way: Way, role: &str) -> Result<SocketAddr, Failure> {
-    if systemctl("cat").is_err() {
+    let is_installed = systemctl("cat").is_ok();
+    if !is_installed && systemctl("show").is_err() {
         return Err(Failure::config(format!(
-            "--systemd needs {UNIT}: install the Debian package, or leave out --systemd"
+            "--systemd needs {UNIT}, and systemd does not run here: leave out --systemd"
         )));
     }
     if !geteuid().is_root() {
         return Err(Failure::config(
             "--systemd needs root: run the line with sudo",
         ));
+    }
+    if !is_installed || is_ours() {
+        install().map_err(|why| Failure::failed(format!("cannot install {UNIT}: {why}")))?;
     }
     let flags = flags.by(way).or("role", role).or("data-dir", DATA);
     let loaded = load_for(&flags, Some(Path::new(SETTINGS)), Cli::command)

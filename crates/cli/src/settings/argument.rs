@@ -47,7 +47,7 @@ macro_rules! arguments {
 }
 
 arguments! {
-    bool, Duration, IpAddr, PathBuf, Vec<PeerPlace>, Vec<Subnet> => Self, |it| it;
+    bool, Duration, IpAddr, PathBuf, Vec<PeerPlace>, Vec<String>, Vec<Subnet> => Self, |it| it;
     ClusterName, Level, NodeName, Role => Self, |it| it;
     Ahead, BackupInterval, CertificateLife, Life, ProgressInterval => Duration, |it| it.0;
     AdvertiseAddress, BindAddress => Place, |it| it.0;

@@ -36,6 +36,7 @@ pub(crate) enum Way {
     Init,
     /// With the file of the secrets, if there is one.
     Restore(Option<PathBuf>),
+    Prepared(PathBuf),
     Join(Zeroizing<String>),
 }
 
@@ -283,6 +284,7 @@ pub(crate) fn load(
         Way::Run => config,
         Way::Init => config.init(),
         Way::Restore(secrets) => config.restoring(secrets.clone()),
+        Way::Prepared(secrets) => config.prepared(secrets.clone()),
         Way::Join(token) => config.join_token(token),
     };
     config.check()?;

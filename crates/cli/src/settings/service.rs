@@ -122,3 +122,12 @@ impl Value for Vec<Subnet> {
         items(text).map(subnet).collect()
     }
 }
+
+impl Value for Vec<String> {
+    const SHAPE: Shape = Shape::List;
+    const EXPECTED: &'static str = "host names or IP addresses";
+
+    fn parse(text: &str) -> Result<Self, String> {
+        Ok(items(text).map(String::from).collect())
+    }
+}

@@ -275,6 +275,9 @@ settings! {
          \"none\", \"read\", \"write\" and \"admin\". The default is \"none\" if the node demands \
          the managers' proof or users are enabled, and otherwise \"admin\". Use the same value on \
          all managers.";
+    "default-token-file" default_token_file: Option<PathBuf> = "", "FILE" => default_token_file,
+        "File with a token of `dui token create`. Programs that send no token to 127.0.0.1 get its \
+         rights, whichever user runs them. Web pages do not. The node reloads the file when it changes.";
     "tls-cert" tls_cert: Option<PathBuf> = "", "FILE" => tls_cert,
         "PEM file with the certificate for the client port. If this flag is set, the client port \
          uses TLS. Put any intermediate CA certificates after the node's certificate. The node \
@@ -294,6 +297,9 @@ settings! {
     "certificate-life" certificate_life: CertificateLife = "30d", "DURATION" => certificate_life,
         "In a cluster of `dui init`: how long the certificates last that this manager signs. Nodes \
          renew them by themselves. Use the same value on all managers.";
+    "tls-name" tls_name: Vec<String> = "", "HOST" => tls_name,
+        "In a cluster of `dui init`: names that lead to any node, such as that of a load balancer. \
+         This manager puts them into the certificates of all nodes. Use the same on all managers.";
     "join-timeout" join_timeout: Duration = "5m", "DURATION" => join_timeout,
         "For how long `dui join` tries again while no manager admits this host, and the cause can \
          pass.";

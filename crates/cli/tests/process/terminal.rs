@@ -158,6 +158,7 @@ const OTHERS: &[&str] = &[
     "migrate",
     "run",
     "up",
+    "ui",
     "health",
     "backup",
     "sim",

@@ -34,6 +34,21 @@ impl Config {
             .join("dui"))
     }
 
+    /// The names and addresses of `peers`, and those of the discovery by DNS.
+    #[cfg(feature = "http")]
+    pub(crate) fn named_hosts(&self, peers: &[dui_node::PeerPlace]) -> Vec<String> {
+        let by_dns = self.node.discovery.iter().filter_map(|it| match it {
+            Provider::Dns(place) => Some(place),
+            _ => None,
+        });
+        let hosts = peers.iter().chain(by_dns).filter_map(|it| match &it.host {
+            dui_node::Host::Address(ip) => Some(ip.to_string()),
+            dui_node::Host::Name(name) => Some(name.clone()),
+            dui_node::Host::LinkLocal { .. } => None,
+        });
+        hosts.collect()
+    }
+
     /// The cluster keys. Reads the key file in this thread.
     #[doc(hidden)]
     pub fn read_keys(&self) -> Result<Keyring, String> {

@@ -13,6 +13,8 @@ pub(crate) enum Way {
     Init,
     /// With the saved secrets, or with new ones.
     Restore(Option<PathBuf>),
+    /// With the secrets that all managers have.
+    Prepared(PathBuf),
     Join(JoinToken),
 }
 
@@ -20,6 +22,7 @@ pub(crate) enum Way {
 pub(crate) struct HttpConfig {
     pub(crate) way: Option<Way>,
     pub(crate) certificate_life: Duration,
+    pub(crate) tls_names: Vec<String>,
     pub(crate) join_timeout: Duration,
     pub(crate) client_port: Port,
     pub(crate) health_port: Port,
@@ -27,6 +30,7 @@ pub(crate) struct HttpConfig {
     pub(crate) consul_port: Option<Port>,
     pub(crate) advertise_client_url: Option<String>,
     pub(crate) token_file: Option<PathBuf>,
+    pub(crate) default_token_file: Option<PathBuf>,
     pub(crate) tls_cert: Option<PathBuf>,
     pub(crate) tls_key: Option<PathBuf>,
     pub(crate) client_ca: Option<PathBuf>,
@@ -45,6 +49,7 @@ impl Default for HttpConfig {
         Self {
             way: None,
             certificate_life: Duration::from_hours(30 * 24),
+            tls_names: Vec::new(),
             join_timeout: Duration::from_mins(5),
             client_port,
             health_port,
@@ -52,6 +57,7 @@ impl Default for HttpConfig {
             consul_port: None,
             advertise_client_url: None,
             token_file: None,
+            default_token_file: None,
             tls_cert: None,
             tls_key: None,
             client_ca: None,
@@ -114,7 +120,7 @@ impl HttpConfig {
                 "--client-crl needs the authorities: pass --client-ca, too",
             ),
             (
-                self.client_ca.is_some() && !(has_tokens && has_tls),
+                self.client_ca.is_some() && !(has_tokens && has_tls || is_enrolled()),
                 "--client-ca needs TLS, and a token file that says what each client may do: pass \
                  --tls-cert, --tls-key and --token-file, too",
             ),

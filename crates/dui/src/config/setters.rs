@@ -397,6 +397,25 @@ impl Config {
         self.within("certificate-life", time, allowed::CERTIFICATE_LIFE)
     }
 
+    /// Names that lead to any node, such as that of a load balancer. This manager puts them into each
+    /// certificate that it signs.
+    pub fn tls_name(mut self, names: Vec<String>) -> Self {
+        use dui_trust::certificate::tls_name;
+        self.http.tls_names = names.iter().filter_map(|it| tls_name(it)).collect();
+        let bad = names.iter().find(|it| tls_name(it).is_none());
+        self.note(
+            "tls-name",
+            bad.map(|it| format!("a certificate cannot have the name '{it}'")),
+        )
+    }
+
+    /// Founds a cluster with the other managers that have these secrets, or joins theirs.
+    #[doc(hidden)]
+    pub fn prepared(mut self, secrets: PathBuf) -> Self {
+        self.http.way = Some(Way::Prepared(secrets));
+        self
+    }
+
     /// Like [`Self::init`], but the node waits for a backup.
     #[doc(hidden)]
     pub fn restoring(mut self, secrets: Option<PathBuf>) -> Self {
@@ -449,6 +468,12 @@ impl Config {
     /// at the start, the node runs, and refuses all clients.
     pub fn token_file(mut self, path: impl Into<PathBuf>) -> Self {
         self.http.token_file = Some(path.into());
+        self
+    }
+
+    /// The file with the token of the programs on this host that send none.
+    pub fn default_token_file(mut self, path: impl Into<PathBuf>) -> Self {
+        self.http.default_token_file = Some(path.into());
         self
     }
 

@@ -3,6 +3,7 @@
 //! [`Opened`] has the sockets and the files. [`Guarded`] has given the tokens to the node, which
 //! needs them for the requests that other nodes forward. [`Http`] serves clients.
 
+mod default_token;
 pub mod host;
 mod listeners;
 pub mod owner;
@@ -136,6 +137,9 @@ impl Opened {
         }
         if let Some(tokens) = tokens {
             tokens.follow(&app, reloader);
+        }
+        if let Some(path) = config.http.default_token_file.clone() {
+            default_token::follow(path, &app, reloader).await;
         }
         if let Some(tls) = tls {
             tls.follow(&app, reloader);

@@ -21,14 +21,14 @@ const REMINDER: Duration = Duration::from_secs(7 * 86_400);
 
 /// The TLS files of a node, and what they had at the start.
 pub(super) struct TlsFiles {
-    certificate: PathBuf,
+    certificate: Option<PathBuf>,
     files: Files<Tls>,
     tls: Tls,
 }
 
 struct Paths {
-    certificate: PathBuf,
-    key: PathBuf,
+    /// The certificate and its key. `None` if the cluster issues them.
+    pair: Option<[PathBuf; 2]>,
     client_ca: Option<PathBuf>,
     client_crl: Option<PathBuf>,
     allow_tls12: bool,
@@ -37,12 +37,15 @@ struct Paths {
 impl TlsFiles {
     /// Reads the files for the first time. Returns `None` if the settings name none.
     pub(super) async fn open(config: &HttpConfig) -> Result<Option<Self>, String> {
-        let Some((certificate, key)) = config.tls_cert.clone().zip(config.tls_key.clone()) else {
+        let certificate = config.tls_cert.clone();
+        if certificate.is_none() && config.client_ca.is_none() {
             return Ok(None);
-        };
+        }
         let paths = Paths {
-            certificate: certificate.clone(),
-            key,
+            pair: certificate
+                .clone()
+                .zip(config.tls_key.clone())
+                .map(Into::into),
             client_ca: config.client_ca.clone(),
             client_crl: config.client_crl.clone(),
             allow_tls12: config.allow_tls12,
@@ -71,18 +74,18 @@ impl TlsFiles {
 
 struct ClientPort {
     app: App,
-    certificate: PathBuf,
+    certificate: Option<PathBuf>,
     /// When the current certificate expires. `None` after the warning about that.
     expires_at: Option<SystemTime>,
 }
 
 impl ClientPort {
     fn use_tls(&mut self, tls: Tls) {
-        let at = *self.expires_at.insert(tls.expires_at());
+        self.expires_at = self.certificate.as_ref().map(|_| tls.expires_at());
         self.app.use_tls(tls);
         tracing::info!(
-            target: "dui", event = "tls_read", file = %self.certificate.display(),
-            expires_at = written(at),
+            target: "dui", event = "tls_read", file = self.certificate.as_ref().map(|it| display(it.display())),
+            expires_at = self.expires_at.map(written),
         );
     }
 }
@@ -109,7 +112,7 @@ impl User<Tls> for ClientPort {
             self.expires_at = None;
             tracing::warn!(
                 target: "dui", event = "certificate_expires", at = written(at),
-                file = %self.certificate.display(),
+                file = self.certificate.as_ref().map(|it| display(it.display())),
                 remedy = "replace the certificate and its key; the node reloads the files automatically",
             );
         }
@@ -118,7 +121,7 @@ impl User<Tls> for ClientPort {
 
 impl Paths {
     fn all(&self) -> impl Iterator<Item = &PathBuf> {
-        let always = [&self.certificate, &self.key].into_iter();
+        let always = self.pair.iter().flatten();
         always.chain(&self.client_ca).chain(&self.client_crl)
     }
 
@@ -128,7 +131,9 @@ impl Paths {
             let place = path.display();
             let found = fs::metadata(path).map_err(|error| format!("{place}: {error}"))?;
             warn_of_owner(path, &found);
-            if *path == self.key && permissions(&found).is_some_and(|mode| mode & 0o004 != 0) {
+            if self.pair.as_ref().is_some_and(|[_, key]| key == path)
+                && permissions(&found).is_some_and(|mode| mode & 0o004 != 0)
+            {
                 let reason =
                     format!("everybody on this machine can read {place}: chmod 600 {place}");
                 tracing::warn!(target: "dui", event = "tls_key_open", reason);
@@ -144,18 +149,23 @@ impl Paths {
     }
 
     fn tls(&self) -> Result<Tls, String> {
-        let (certificate, key) = (text(&self.certificate)?, text(&self.key)?);
         let client_ca = self.client_ca.as_deref().map(text).transpose()?;
+        let client_ca = client_ca.as_ref().map(|it| &it[..]);
         let new = match self.allow_tls12 {
             true => Tls::allowing_tls12,
             false => Tls::new,
         };
-        let tls = new(&certificate, &key, client_ca.as_ref().map(|it| &it[..]));
+        let tls = match &self.pair {
+            Some([certificate, key]) => new(&text(certificate)?, &text(key)?, client_ca),
+            None => Tls::of_clients(client_ca.unwrap_or_default(), self.allow_tls12)
+                .map_err(BadTls::ClientCa),
+        };
         let tls = tls.map_err(|bad| {
-            let path = match bad {
-                BadTls::Certificate(_) => &self.certificate,
-                BadTls::Key(_) => &self.key,
-                BadTls::ClientCa(_) => self.client_ca.as_ref().unwrap_or(&self.certificate),
+            let path = match (&bad, self.pair.clone()) {
+                (BadTls::Certificate(_), Some([path, _])) | (BadTls::Key(_), Some([_, path])) => {
+                    path
+                }
+                _ => self.client_ca.clone().unwrap_or_default(),
             };
             format!("{}: {bad}", path.display())
         })?;

@@ -55,7 +55,7 @@ pub struct Host {
     pub name: String,
     #[prost(bool, tag = "3")]
     pub is_manager: bool,
-    /// Empty for a host that `dui init` has set up.
+    /// Empty for the manager that has founded or restored the cluster alone. See also [`Self::PREPARED`].
     #[prost(string, tag = "4")]
     pub invitation: String,
     #[prost(uint64, tag = "5")]
@@ -142,6 +142,13 @@ impl Invitation {
 }
 
 impl Host {
+    /// Stands for the invitation of a manager that has brought the secrets along.
+    pub const PREPARED: &str = "secrets";
+
+    pub fn is_prepared(&self) -> bool {
+        self.invitation == Self::PREPARED
+    }
+
     pub fn client_address(&self) -> Option<SocketAddr> {
         self.at(self.client_port)
     }

@@ -11,6 +11,8 @@ const TOKEN_BYTES_MAX: usize = 1 << 20;
 /// A week: no clock stays wrong for so long.
 const DOUBT_MS: u64 = 7 * 86_400_000;
 const INVITATIONS_MAX: usize = 10_000;
+/// The year 2200, in which the CA ends too.
+const LAST_MS: u64 = 7_258_118_400_000;
 const HOSTS_MAX: usize = 20_000;
 /// The shortest beginning of an id that stands for it.
 const ID_CHARS_MIN: usize = 4;
@@ -38,6 +40,9 @@ pub enum Edit {
     Advance(u64),
     #[prost(message, tag = "8")]
     Retire(Retired),
+    /// Begins a change of the cluster key.
+    #[prost(bool, tag = "9")]
+    Rotate(bool),
 }
 
 /// Workers whose rows end. If one returns, its seal lets it in, unless it is expelled.
@@ -63,6 +68,9 @@ pub struct Visit {
     /// Whether this manager has just restored the roster from a backup.
     #[prost(bool, tag = "5")]
     pub has_restored: bool,
+    /// The id of the workers' invitation that was made with the secrets. A new roster begins with it.
+    #[prost(string, optional, tag = "6")]
+    pub first_invitation: Option<String>,
 }
 
 /// The host that an operator means.
@@ -135,6 +143,14 @@ impl Roster {
                 patch
                     .removed_tokens
                     .extend(of_admins.map(|it| it.name.clone()));
+                patch
+                    .invitations
+                    .extend(visit.first_invitation.clone().map(|id| Invitation {
+                        id,
+                        created_ms: world.now_ms,
+                        expires_ms: LAST_MS,
+                        ..Invitation::default()
+                    }));
                 Self::default().visit(visit, world, &mut patch)?;
             }
             Edit::Expel(target) => {
@@ -143,6 +159,13 @@ impl Roster {
                 for host in hosts {
                     self.expel(&host.id, &mut patch);
                 }
+            }
+            Edit::Rotate(_) if self.authority.is_empty() => {
+                let why = "this cluster was not made by \"dui init\", so its key is in your files: change it as \"dui keys --help\" says";
+                return Err(Refused::new("own_files", why));
+            }
+            Edit::Rotate(_) => {
+                patch.rotation = Some(self.leap(&[], world).unwrap_or(self.rotation).begun())
             }
             Edit::Advance(step)
                 if *step == self.rotation.step && self.rotation.steps_left() > 0 =>
@@ -337,6 +360,7 @@ impl Roster {
         }
         // The backup cannot know which of them were revoked later.
         if visit.has_restored && host.is_manager && known.is_none() {
+            host.invitation.clear();
             self.invitations
                 .keys()
                 .for_each(|id| self.revoke(id, patch));
@@ -427,18 +451,22 @@ impl Roster {
     }
 
     /// Only the seals of earlier hosts tell a restored roster which keys the lost cluster has used.
-    /// If none of them is live, the expulsion of one begins at a step that no cluster can have reached.
+    /// If none of them is live, the expulsion of one, or a rotation on demand, begins at a step
+    /// that no cluster can have reached.
     fn leap(&self, going: &[&Host], world: &World) -> Option<Rotation> {
         let all = self.hosts.values();
-        let founders = all.filter(|it| it.is_manager && it.invitation.is_empty());
-        let restored_ms = founders.clone().map(|it| it.joined_ms).max()?;
+        let founders =
+            all.filter(|it| it.is_manager && it.invitation.is_empty() || it.is_prepared());
+        let restorers = founders.clone().filter(|it| !it.is_prepared());
+        let restored_ms = restorers.map(|it| it.joined_ms).max()?;
         let (gone, staying): (Vec<_>, Vec<_>) = (self.hosts())
             .filter(|it| it.joined_ms < restored_ms)
             .partition(|it| going.contains(it));
         // A rotation has three steps, and takes longer than a millisecond.
         let step = restored_ms.checked_mul(3)?;
-        let is_blind = founders.count() > 1 && !staying.iter().any(|it| (world.is_live)(&it.node));
-        (is_blind && !gone.is_empty() && step > self.rotation.goal)
+        let is_blind = founders.clone().any(|it| it.joined_ms < restored_ms)
+            && !staying.iter().any(|it| (world.is_live)(&it.node));
+        (is_blind && (going.is_empty() || !gone.is_empty()) && step > self.rotation.goal)
             .then_some(Rotation { step, goal: step })
     }
 

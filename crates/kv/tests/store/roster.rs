@@ -373,6 +373,7 @@ fn a_restore_ends_all_invitations() {
         ..Standing::default()
     });
     let visit = Visit {
+        first_invitation: None,
         authority: "ours".into(),
         host: host_of_restore,
         standing,

@@ -8,6 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use dui_kv::roster::{Host, Standing};
 use prost::Message;
 
+use crate::bugs::{self, Bug};
 use crate::certificate::CannotSign;
 use crate::issuer::Issuer;
 use crate::join_token::{JoinToken, Kind};
@@ -74,6 +75,8 @@ pub enum Start<'a> {
     Run,
     Init,
     Restore,
+    /// With secrets that have this pin.
+    Prepared([u8; 16]),
     Join(&'a JoinToken),
 }
 
@@ -136,8 +139,18 @@ impl HostFile {
                     false => Ok(Some(file)),
                 }
             }
+            // A restore that did not finish must not keep the host apart.
+            (Start::Prepared(pin), Some(host))
+                if pin == *file.pin && (has_cluster || !file.awaits_backup()) =>
+            {
+                if host.is_manager {
+                    Ok(Some(file))
+                } else {
+                    Err(Mismatch::OtherRole)
+                }
+            }
             _ if !file.is_listed && !has_cluster => Ok(None),
-            (Start::Join(_), _) => Err(Mismatch::OtherCluster),
+            (Start::Join(_) | Start::Prepared(_), _) => Err(Mismatch::OtherCluster),
             (_, Some(host)) if !host.invitation.is_empty() => Err(Mismatch::Joined),
             (Start::Restore, _) if !file.restores => Err(Mismatch::NotEmpty),
             (Start::Init | Start::Restore, _) => Ok(Some(file)),
@@ -159,9 +172,20 @@ impl HostFile {
         format!("local.{}", id_of(&secret))
     }
 
+    /// Whether this manager has brought the secrets along.
+    pub fn is_prepared(&self) -> bool {
+        self.credentials
+            .as_ref()
+            .is_some_and(|it| it.standing.host.is_prepared())
+    }
+
+    /// How many new managers, with this one, found a cluster. With prepared secrets, that takes all
+    /// that are `expected`: one that is missing may have a cluster already.
+    ///
     /// Once the cluster exists, a manager that has lost its log must not found another.
-    pub fn may_found(&self) -> bool {
-        !self.is_listed && !self.restores
+    pub fn founders(&self, expected: u32) -> Option<u32> {
+        let needs_all = self.is_prepared() && !bugs::has(Bug::FoundsAlone);
+        (!self.is_listed && !self.restores).then_some(if needs_all { expected } else { 1 })
     }
 
     /// Until its restore is done, a manager cannot know which keys an expelled host has. So it uses none
@@ -178,19 +202,10 @@ impl HostFile {
     /// The word of a file with the secrets. `None` on a worker.
     pub fn saved_secrets(&self) -> Option<String> {
         let own = self.credentials.clone().filter(|it| it.secrets.is_some())?;
-        let saved = Credentials {
-            cluster: own.cluster,
-            standing: own.standing,
-            secrets: own.secrets,
-            ..Credentials::default()
-        };
-        Some(format!(
-            "{SECRETS_START}{}",
-            STANDARD.encode(with_check(&saved))
-        ))
+        Some(secrets_word(own))
     }
 
-    /// Makes this host the first manager, which issues its credentials itself. `earlier` is the
+    /// Makes this host a manager that issues its first credentials itself. `earlier` is the
     /// standing that was saved with the secrets.
     pub fn found(
         &mut self,
@@ -267,7 +282,18 @@ impl HostFile {
     }
 }
 
-/// The inverse of [`HostFile::saved_secrets`]. It ignores white space, and lines that begin with `#`.
+/// Keeps only what a new manager needs.
+pub fn secrets_word(own: Credentials) -> String {
+    let saved = Credentials {
+        cluster: own.cluster,
+        standing: own.standing,
+        secrets: own.secrets,
+        ..Credentials::default()
+    };
+    format!("{SECRETS_START}{}", STANDARD.encode(with_check(&saved)))
+}
+
+/// The inverse of [`secrets_word`]. It ignores white space, and lines that begin with `#`.
 pub fn read_secrets(text: &str) -> Option<Credentials> {
     let lines = text.split(['\n', '\r']);
     let lines = lines.filter(|it| !it.trim_start().starts_with('#'));

@@ -61,6 +61,8 @@ pub struct Stored {
     pub step: u64,
     /// Whether the host has ever been in the roster.
     pub is_listed: bool,
+    /// Whether it waits for other managers with the same secrets.
+    pub is_waiting: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -154,6 +156,16 @@ impl Renewer {
         self.facts = Some(facts);
     }
 
+    /// A backup is about to be restored here, so a waiting manager goes `apart` with these random
+    /// keys: see [`HostFile::awaits_backup`]. `None` if the restore has failed.
+    pub fn handle_restore(&mut self, now: Mono, apart: Option<Keyring>) {
+        if self.file.is_prepared() && !self.file.is_listed {
+            (self.file.restores, self.disk.due, self.round) = (apart.is_some(), Some(now), None);
+            let own = || self.file.credentials.as_ref()?.keyring().ok();
+            self.outputs.extend(apart.or_else(own).map(Output::UseKeys));
+        }
+    }
+
     pub fn handle_reply(&mut self, now: Now, reply: Reply) {
         if let Some((round, _)) = &mut self.round {
             round.handle_reply(now, reply);
@@ -235,7 +247,9 @@ impl Renewer {
             }
         }
         // A restore must not ask the cluster from which its backup came. That would admit it.
-        managers.retain(|it| self.file.is_listed || *it == Manager::Own);
+        let joins =
+            self.file.is_prepared() && !self.file.restores && !bugs::has(Bug::KeepsFirstKey);
+        managers.retain(|it| self.file.is_listed || joins || *it == Manager::Own);
         self.told = facts.host.clone();
         self.rounds += 1;
         let request = self
@@ -325,6 +339,7 @@ impl Stored {
         Self {
             step: file.credentials.as_ref().map_or(0, |it| it.standing.step),
             is_listed: file.is_listed,
+            is_waiting: file.is_prepared() && !file.is_listed && !file.restores,
         }
     }
 }

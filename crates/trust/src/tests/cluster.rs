@@ -114,6 +114,7 @@ pub(super) fn issuer(secrets: Secrets) -> Issuer {
         secrets,
         cluster: "town".into(),
         certificate_life: Duration::from_hours(30 * 24),
+        common_names: Vec::new(),
         sign,
     }
 }

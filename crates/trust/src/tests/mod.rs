@@ -7,18 +7,22 @@
 #![allow(clippy::unwrap_used)]
 
 mod cluster;
+mod prepared;
 mod shell;
 mod stories;
 mod trial;
 
 use crate::bugs::{Bug, PLANTED};
 
-#[test]
-fn once_the_faults_end_every_honest_host_is_a_member_and_no_expelled_one() {
+fn seeds() -> std::ops::Range<u64> {
     let seeds = std::env::var("DUI_TRUST_SEEDS").unwrap_or("0..40".into());
     let (first, end) = seeds.split_once("..").expect("A..B");
-    let seeds = first.parse::<u64>().unwrap()..end.parse().unwrap();
-    let failed = seeds.filter_map(|seed| Some((seed, trial::run(seed).err()?)));
+    first.parse::<u64>().unwrap()..end.parse().unwrap()
+}
+
+#[test]
+fn once_the_faults_end_every_honest_host_is_a_member_and_no_expelled_one() {
+    let failed = seeds().filter_map(|seed| Some((seed, trial::run(seed).err()?)));
     assert_eq!(Vec::from_iter(failed.take(10)), []);
 }
 

@@ -20,7 +20,7 @@ use crate::messages::Credentials;
 use crate::rollout::{self, Answer, QUERY_TIME};
 use crate::secrets::digest;
 
-const PUBLIC_KEY: [u8; 65] = [4; 65];
+pub(super) const PUBLIC_KEY: [u8; 65] = [4; 65];
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 
 impl Cluster {
@@ -159,7 +159,7 @@ impl Cluster {
         }
     }
 
-    fn said(&self, place: Place) -> roster::Host {
+    pub(super) fn said(&self, place: Place) -> roster::Host {
         roster::Host {
             name: NAMES[place].into(),
             node: self.town.world.host(place).id.to_string(),
@@ -324,7 +324,12 @@ impl Cluster {
         }
     }
 
-    fn contact(&mut self, place: Place, provider: &'static str, addresses: Vec<SocketAddr>) {
+    pub(super) fn contact(
+        &mut self,
+        place: Place,
+        provider: &'static str,
+        addresses: Vec<SocketAddr>,
+    ) {
         for addresses in [Vec::new(), addresses] {
             let input = Input::Candidates {
                 provider,
@@ -449,7 +454,8 @@ impl Cluster {
         let issued = issuer
             .verify(ask.request.clone(), from)
             .and_then(|pending| {
-                let patience = pending.patience(knows_leader);
+                let patience =
+                    pending.patience(knows_leader, self.running(at).renewer.stored().is_listed);
                 if patience.is_some() && self.reaches_leader(at) {
                     let verdict = self
                         .commit(&pending.edit())

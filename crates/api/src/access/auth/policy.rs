@@ -94,6 +94,14 @@ impl Principal {
         }
     }
 
+    /// The services that it may only read.
+    pub(crate) fn read_services(&self) -> &[String] {
+        match self {
+            Self::Token(token) => token.read_services(),
+            Self::Anyone | Self::User(_) => &[],
+        }
+    }
+
     pub(crate) fn has_all_services(&self) -> bool {
         matches!(self, Self::Token(it) if it.has_all_services())
     }

@@ -1,7 +1,8 @@
 //! Prefixes: the keys and the services to which a line of the token file is limited.
 //!
 //! They follow the hash, each as ` prefix=TEXT` or ` service=NAME`. Spaces, `#`, `%` and `:` are percent-encoded.
-//! A line with prefixes can also have ` quota=BYTES`. An older release refuses such a line.
+//! ` read-prefix=` and ` read-service=` allow only reading, and a line with prefixes can have
+//! ` quota=BYTES`. An older release refuses such lines.
 
 use std::fmt;
 
@@ -12,6 +13,8 @@ const PREFIXES_MAX: usize = 64;
 const PREFIX_BYTES_MAX: usize = 256;
 const PREFIX: &str = "prefix=";
 const SERVICE: &str = "service=";
+const READ_PREFIX: &str = "read-prefix=";
+const READ_SERVICE: &str = "read-service=";
 const QUOTA: &str = "quota=";
 const ENCODED: &AsciiSet = &CONTROLS.add(b' ').add(b'#').add(b'%').add(b':');
 
@@ -21,6 +24,9 @@ pub(super) struct Prefixes {
     pub(super) keys: Vec<Vec<u8>>,
     /// In lower case.
     pub(super) services: Vec<String>,
+    /// An empty one stands for all keys.
+    pub(super) read_keys: Vec<Vec<u8>>,
+    pub(super) read_services: Vec<String>,
     pub(super) quota_bytes: Option<u64>,
 }
 
@@ -32,21 +38,29 @@ pub(super) struct Prefixes {
 pub struct BadPrefixes;
 
 impl Prefixes {
-    pub(super) fn new(keys: Vec<Vec<u8>>, mut services: Vec<String>) -> Result<Self, BadPrefixes> {
-        services.iter_mut().for_each(|it| it.make_ascii_lowercase());
-        let mut lengths = keys
-            .iter()
-            .map(Vec::len)
-            .chain(services.iter().map(String::len));
-        let are_valid = keys.len() + services.len() <= PREFIXES_MAX
-            && lengths.all(|length| (1..=PREFIX_BYTES_MAX).contains(&length));
-        are_valid
-            .then_some(Self {
-                keys,
-                services,
-                quota_bytes: None,
-            })
-            .ok_or(BadPrefixes)
+    pub(super) fn checked(mut self) -> Result<Self, BadPrefixes> {
+        let names = self.services.iter_mut().chain(&mut self.read_services);
+        names.for_each(|it| it.make_ascii_lowercase());
+        let fits = |(start, text): (_, &[u8])| {
+            text.len() <= PREFIX_BYTES_MAX && (start == READ_PREFIX || !text.is_empty())
+        };
+        let are_valid = self.all().count() <= PREFIXES_MAX
+            && self.all().all(fits)
+            && self
+                .quota_bytes
+                .is_none_or(|bytes| bytes > 0 && !self.keys.is_empty());
+        are_valid.then_some(self).ok_or(BadPrefixes)
+    }
+
+    fn all(&self) -> impl Iterator<Item = (&'static str, &[u8])> {
+        (self.keys.iter().map(|it| (PREFIX, &it[..])))
+            .chain(self.services.iter().map(|it| (SERVICE, it.as_bytes())))
+            .chain(self.read_keys.iter().map(|it| (READ_PREFIX, &it[..])))
+            .chain(
+                self.read_services
+                    .iter()
+                    .map(|it| (READ_SERVICE, it.as_bytes())),
+            )
     }
 
     /// Splits a line into the part before its limits, and these.
@@ -59,29 +73,20 @@ impl Prefixes {
     }
 
     fn parse(words: &str) -> Result<Self, BadPrefixes> {
-        let (mut keys, mut services, mut quota) = (Vec::new(), Vec::new(), None);
+        let mut all = Self::default();
         for word in words.split_whitespace() {
-            let decoded = |start| word.strip_prefix(start).map(percent_decode_str);
-            match (decoded(PREFIX), decoded(SERVICE)) {
-                (Some(key), _) => keys.push(key.collect()),
-                (_, Some(name)) => services.push(name.decode_utf8_lossy().into()),
-                _ if let Some(Ok(bytes)) = word.strip_prefix(QUOTA).map(str::parse) => {
-                    quota = Some(bytes)
-                }
+            let (start, text) = word.split_at(word.find('=').ok_or(BadPrefixes)? + 1);
+            let decoded = percent_decode_str(text);
+            match start {
+                PREFIX => all.keys.push(decoded.collect()),
+                READ_PREFIX => all.read_keys.push(decoded.collect()),
+                SERVICE => all.services.push(decoded.decode_utf8_lossy().into()),
+                READ_SERVICE => all.read_services.push(decoded.decode_utf8_lossy().into()),
+                QUOTA => all.quota_bytes = Some(text.parse().map_err(|_| BadPrefixes)?),
                 _ => return Err(BadPrefixes),
             }
         }
-        Self::new(keys, services)?.with_quota(quota)
-    }
-
-    pub(super) fn with_quota(self, quota_bytes: Option<u64>) -> Result<Self, BadPrefixes> {
-        let is_valid = quota_bytes.is_none_or(|bytes| bytes > 0 && !self.keys.is_empty());
-        is_valid
-            .then_some(Self {
-                quota_bytes,
-                ..self
-            })
-            .ok_or(BadPrefixes)
+        all.checked()
     }
 
     /// Whether the comment of `line` begins in a limit. The rest would allow more than was meant.
@@ -93,30 +98,28 @@ impl Prefixes {
 
     /// The rights to keys. A line without keys does not even get leases, which take space too.
     pub(super) fn rights(&self, level: Level) -> Rights {
-        let keys: KeySet = self
-            .keys
-            .iter()
-            .map(|prefix| Span::prefix(prefix))
+        let own = || self.keys.iter().map(|it| Span::prefix(it));
+        let readable: KeySet = own()
+            .chain(self.read_keys.iter().map(|it| Span::prefix(it)))
             .collect();
         match self.keys.is_empty() {
-            true if self.services.is_empty() => level.into(),
-            true => Rights::new(Level::Read, keys.clone(), keys),
-            false => Rights::new(level, keys.clone(), keys).with_quota(self.quota_bytes),
+            true if *self == Self::default() => level.into(),
+            true => Rights::new(Level::Read, readable, own().collect()),
+            false => Rights::new(level, readable, own().collect()).with_quota(self.quota_bytes),
         }
     }
 }
 
 fn is_limit(text: &str) -> bool {
-    [PREFIX, SERVICE, QUOTA]
+    [PREFIX, SERVICE, READ_PREFIX, READ_SERVICE, QUOTA]
         .iter()
         .any(|it| text.starts_with(it))
 }
 
 impl fmt::Display for Prefixes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let keys = self.keys.iter().map(|it| (PREFIX, &it[..]));
-        let mut all = keys.chain(self.services.iter().map(|it| (SERVICE, it.as_bytes())));
-        all.try_for_each(|(start, text)| write!(f, " {start}{}", percent_encode(text, ENCODED)))?;
+        self.all()
+            .try_for_each(|(start, text)| write!(f, " {start}{}", percent_encode(text, ENCODED)))?;
         self.quota_bytes
             .map_or(Ok(()), |bytes| write!(f, " {QUOTA}{bytes}"))
     }

@@ -79,7 +79,7 @@ pub struct BadLine {
 pub enum BadToken {
     /// The line does not have the three parts `role:name:hash`, or its prefixes are not valid.
     #[error(
-        "it is not role:name:hash: copy the line that \"dui token generate\" prints first, not the token itself; only prefix=TEXT and service=NAME can follow, up to 64 times, without '#', and not for the role admin"
+        "it is not role:name:hash: copy the line that \"dui token generate\" prints first, not the token itself; only prefix=TEXT and service=NAME can follow, also with read- in front, up to 64 times, without '#', and not for the role admin"
     )]
     Parts,
     /// The first part of `role:name:hash` is not a valid role.
@@ -298,8 +298,7 @@ impl Token {
     /// # Errors
     /// [`BadPrefixes`].
     pub fn with_prefixes(self, prefixes: Vec<Vec<u8>>) -> Result<Self, BadPrefixes> {
-        let services = self.prefixes.services.clone();
-        self.limited(Prefixes::new(prefixes, services)?)
+        self.limited(|it| it.keys = prefixes)
     }
 
     /// Limits the token to these services of the catalog. It has no keys beyond its prefixes.
@@ -308,14 +307,50 @@ impl Token {
     /// [`BadPrefixes`].
     #[doc(hidden)]
     pub fn with_services(self, names: Vec<String>) -> Result<Self, BadPrefixes> {
-        let keys = self.prefixes.keys.clone();
-        self.limited(Prefixes::new(keys, names)?)
+        self.limited(|it| it.services = names)
+    }
+
+    /// Limits the token, and lets it read these prefixes and services besides its own.
+    ///
+    /// # Errors
+    /// [`BadPrefixes`].
+    #[doc(hidden)]
+    pub fn reading(
+        self,
+        prefixes: Vec<String>,
+        services: Vec<String>,
+    ) -> Result<Self, BadPrefixes> {
+        let keys = prefixes.into_iter().map(Vec::from).collect();
+        self.limited(|it| (it.read_keys, it.read_services) = (keys, services))
+    }
+
+    pub(crate) fn read_prefixes(&self) -> &[Vec<u8>] {
+        &self.prefixes.read_keys
+    }
+
+    pub(crate) fn read_services(&self) -> &[String] {
+        &self.prefixes.read_services
+    }
+
+    /// Whether `text` is the secret of this token, or the hash of its secret or its name.
+    pub(crate) fn is_meant_by(&self, text: &str) -> bool {
+        decoded(text)
+            .into_iter()
+            .chain([sha256(text)])
+            .any(|it| self.proof == Proof::Hash(it) || it == sha256(&self.name))
+    }
+
+    /// Stands for a client without a token, where one needs none.
+    pub(crate) fn nobody() -> Self {
+        Self {
+            rights: Rights::default(),
+            ..Self::of(Role::Read, "(no token)".into(), Proof::Certificate)
+        }
     }
 
     /// Call this after the prefixes are set. `None` unless the token may write some.
     pub(crate) fn with_quota(self, bytes: Option<u64>) -> Option<Self> {
-        let prefixes = self.prefixes.clone().with_quota(bytes).ok()?;
-        self.limited(prefixes)
+        self.limited(|it| it.quota_bytes = bytes)
             .ok()
             .filter(|it| bytes.is_none() || it.role == Role::Write)
     }
@@ -325,7 +360,9 @@ impl Token {
         &self.prefixes.services
     }
 
-    fn limited(self, prefixes: Prefixes) -> Result<Self, BadPrefixes> {
+    fn limited(mut self, change: impl FnOnce(&mut Prefixes)) -> Result<Self, BadPrefixes> {
+        change(&mut self.prefixes);
+        let prefixes = self.prefixes.checked()?;
         if self.role == Role::Admin && prefixes != Prefixes::default() {
             return Err(BadPrefixes);
         }
@@ -378,7 +415,7 @@ impl FromStr for Token {
     fn from_str(line: &str) -> Result<Self, BadToken> {
         let (line, prefixes) = Prefixes::split_off(line);
         let token = Self::unlimited(line)?;
-        let limited = prefixes.and_then(|prefixes| token.limited(prefixes));
+        let limited = prefixes.and_then(|prefixes| token.limited(|it| *it = prefixes));
         limited.map_err(|_| BadToken::Parts)
     }
 }

@@ -18,7 +18,7 @@ use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{
     ClientHello, NoServerSessionStorage, ResolvesServerCert, WebPkiClientVerifier,
 };
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::sign::CertifiedKey;
 use rustls::version::{TLS12, TLS13};
 use rustls::{RootCertStore, ServerConfig, SupportedProtocolVersion};
 use webpki::{BorrowedCertRevocationList, CertRevocationList, EndEntityCert, KeyUsage};
@@ -34,9 +34,7 @@ const PROTOCOLS: [&[u8]; 2] = [HTTP2, b"http/1.1"];
 #[derive(Clone)]
 pub struct Tls {
     config: Arc<ServerConfig>,
-    /// Checks the certificates of clients. `None` if clients cannot use
-    /// certificates.
-    clients: Option<Arc<dyn ClientCertVerifier>>,
+    pub(super) clients: Arc<Clients>,
     parts: Arc<Parts>,
     expires_at: SystemTime,
     foreign_lists: usize,
@@ -44,7 +42,8 @@ pub struct Tls {
 
 /// What the settings are made from.
 struct Parts {
-    pair: Arc<CertifiedKey>,
+    /// `None` if the cluster issues the certificate.
+    pair: Option<Arc<CertifiedKey>>,
     versions: Vec<&'static SupportedProtocolVersion>,
     roots: Option<Arc<RootCertStore>>,
     /// The certificates from which `roots` was made.
@@ -83,15 +82,29 @@ impl Tls {
         let pair = pair(certificate, key, &provider()).map_err(|why| why.to_string())?;
         let expires_at = expiry(&pair.cert[0]).map_err(|why| why.to_string())?;
         let parts = Parts {
-            pair: pair.into(),
-            versions: [&TLS13]
-                .into_iter()
-                .chain(allows_tls12.then_some(&TLS12))
-                .collect(),
+            pair: Some(pair.into()),
+            versions: versions(allows_tls12),
             roots: None,
             given: Vec::new(),
         };
         Self::of(parts.into(), Vec::new(), expires_at)
+    }
+
+    /// Only the authorities of clients, for a node whose cluster issues its certificate.
+    #[doc(hidden)]
+    pub fn of_clients(client_ca: &[u8], allows_tls12: bool) -> Result<Self, String> {
+        let given = certificates(client_ca)?;
+        let parts = Parts {
+            pair: None,
+            versions: versions(allows_tls12),
+            roots: Some(authorities(&given)?.into()),
+            given,
+        };
+        Self::of(parts.into(), Vec::new(), UNIX_EPOCH)
+    }
+
+    pub(crate) fn has_certificate(&self) -> bool {
+        self.parts.pair.is_some()
     }
 
     /// These settings, but whoever asks for a name of the cluster's own authority gets `issued`.
@@ -103,6 +116,7 @@ impl Tls {
         });
         Self {
             config: config.into(),
+            expires_at: if self.has_certificate() { self } else { issued }.expires_at,
             ..self.clone()
         }
     }
@@ -136,7 +150,7 @@ impl Tls {
         let given = given.map_err(BadTls::ClientCa)?;
         let roots = given.as_deref().map(authorities).transpose();
         let parts = Parts {
-            pair: Arc::new(pair),
+            pair: Some(Arc::new(pair)),
             versions: versions.into(),
             roots: roots.map_err(BadTls::ClientCa)?.map(Arc::new),
             given: given.unwrap_or_default(),
@@ -193,24 +207,21 @@ impl Tls {
         let builder = ServerConfig::builder_with_provider(provider.clone());
         let builder = builder.with_protocol_versions(&parts.versions);
         let builder = builder.expect("the provider has ciphers of both versions");
+        let algorithms = provider.signature_verification_algorithms;
         let clients = parts.roots.clone().map(|roots| {
             let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider);
             let verifier = verifier
                 .with_crls(revoked)
                 .allow_unknown_revocation_status();
-            // A client certificate is optional, because a client can use a token instead.
-            verifier.allow_unauthenticated().build()
+            verifier.build()
         });
         let clients = clients.transpose().map_err(|why| why.to_string())?;
-        let clients = clients.map(|usual| -> Arc<dyn ClientCertVerifier> {
-            let given = parts.given.clone();
-            Arc::new(Clients { usual, given })
-        });
-        let builder = match &clients {
-            None => builder.with_no_client_auth(),
-            Some(verifier) => builder.with_client_cert_verifier(verifier.clone()),
+        let clients = Arc::new(Clients::new(clients, parts.given.clone(), algorithms));
+        let builder = builder.with_client_cert_verifier(clients.clone());
+        let pair = Both {
+            own: parts.pair.clone(),
+            issued: None,
         };
-        let pair = SingleCertAndKey::from(parts.pair.clone());
         let mut config = builder.with_cert_resolver(Arc::new(pair));
         config.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).into();
         config.session_storage = Arc::new(NoServerSessionStorage {});
@@ -236,18 +247,20 @@ impl Tls {
     /// Whether this certificate chain is valid at `began`, the start of the connection.
     /// `shown` has the client certificate first, and then the intermediate certificates.
     pub(crate) fn accepts(&self, shown: &[CertificateDer<'_>], began: UnixTime) -> bool {
-        let (Some(verifier), Some((client, between))) = (&self.clients, shown.split_first()) else {
-            return false;
-        };
-        let checked = verifier.verify_client_cert(client, between, began);
-        checked.is_ok()
+        shown.split_first().is_some_and(|(client, between)| {
+            !self.clients.ignore(client)
+                && self
+                    .clients
+                    .verify_client_cert(client, between, began)
+                    .is_ok()
+        })
     }
 }
 
 #[derive(Debug)]
 struct Both {
-    own: Arc<CertifiedKey>,
-    issued: Arc<CertifiedKey>,
+    own: Option<Arc<CertifiedKey>>,
+    issued: Option<Arc<CertifiedKey>>,
 }
 
 impl ResolvesServerCert for Both {
@@ -255,7 +268,11 @@ impl ResolvesServerCert for Both {
         let is_ours = hello
             .server_name()
             .is_some_and(|it| it.ends_with(".dui.invalid"));
-        Some(if is_ours { &self.issued } else { &self.own }.clone())
+        let issued = self
+            .issued
+            .clone()
+            .filter(|_| is_ours || self.own.is_none());
+        issued.or_else(|| self.own.clone())
     }
 }
 
@@ -273,6 +290,13 @@ impl fmt::Debug for Tls {
 )]
 fn provider() -> CryptoProvider {
     ring::default_provider()
+}
+
+fn versions(allows_tls12: bool) -> Vec<&'static SupportedProtocolVersion> {
+    [&TLS13]
+        .into_iter()
+        .chain(allows_tls12.then_some(&TLS12))
+        .collect()
 }
 
 fn authorities(given: &[CertificateDer<'_>]) -> Result<RootCertStore, String> {

@@ -61,7 +61,9 @@ async fn begin(tls: &Tls, stream: TcpStream) -> io::Result<Begun> {
         }
     };
     let certificate = stream.certificates().and_then(<[_]>::first);
-    let certificate = certificate.map(|shown| Names::of(shown).into());
+    let certificate = certificate
+        .filter(|it| !tls.clients.ignore(it))
+        .map(|shown| Names::of(shown).into());
     Ok(Begun {
         stream,
         certificate,

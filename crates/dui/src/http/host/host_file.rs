@@ -49,9 +49,11 @@ pub fn awaits_backup(dir: &Path) -> Result<bool, String> {
 pub fn saved_secrets(dir: &Path) -> Result<String, String> {
     let word = read(dir)?.and_then(|it| it.saved_secrets());
     let word = word.ok_or("only managers have the secrets: run this on the host of one")?;
-    Ok(format!(
-        "# For \"dui init --restore BACKUP --secrets FILE\". Whoever reads this owns the cluster.\n{word}\n"
-    ))
+    Ok(secrets_text(&word))
+}
+
+pub(super) fn secrets_text(word: &str) -> String {
+    format!("# For \"dui init --secrets FILE\". Whoever reads this owns the cluster.\n{word}\n")
 }
 
 /// The inverse of [`saved_secrets`].
@@ -61,5 +63,5 @@ pub(super) fn read_secrets(path: &Path) -> Result<Credentials, String> {
     let text =
         text.map_err(|error| format!("cannot read {place}: {}", unreadable(path, &error)))?;
     file::read_secrets(&text)
-        .ok_or_else(|| format!("{place} is damaged, or is no file of \"dui backup --secrets\""))
+        .ok_or_else(|| format!("{place} is damaged, or is no file of \"dui backup --secrets\" or \"dui init --prepare\""))
 }

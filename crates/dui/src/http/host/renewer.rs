@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dui_api::trust::{Enrolment, now, sign};
+use dui_api::trust::{Enrolment, now};
 use dui_api::{App, Tls};
 use dui_node::consistent::Place;
 use dui_node::core::{MemberState, Role};
@@ -14,7 +14,6 @@ use dui_node::{Handle, SmallFiles};
 use dui_trust::certificate::pem;
 use dui_trust::host::renewer::{self, Facts, LOOK_EVERY, Output, Stored};
 use dui_trust::host::round::{Cause, Failure};
-use dui_trust::issuer::Issuer;
 use dui_trust::messages::Credentials;
 use dui_trust::{ca, host};
 use futures_util::FutureExt;
@@ -23,6 +22,7 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use super::founding::{issuer, random_keys};
 use super::managers::Managers;
 use super::setup::{Settled, host_name};
 use crate::config::{Config, HOST_FILE};
@@ -32,6 +32,7 @@ pub(crate) struct Renewer {
     app: App,
     node: Handle,
     stored: watch::Sender<Stored>,
+    restores: watch::Sender<bool>,
     /// What a manager adds to its certificate.
     tls_names: Vec<String>,
     allows_tls12: bool,
@@ -73,6 +74,7 @@ impl Renewer {
         let machine = renewer::Renewer::new(now().mono, host_file, public_key, random);
         let renewer = Self {
             stored: watch::Sender::new(machine.stored()),
+            restores: watch::Sender::default(),
             machine,
             app: app.clone(),
             node: node.clone(),
@@ -86,14 +88,12 @@ impl Renewer {
         let file = renewer.machine.file();
         let enrolment = Enrolment {
             ca: credentials.ca,
-            issuer: credentials.secrets.map(|secrets| Issuer {
-                secrets,
-                cluster: credentials.cluster,
-                certificate_life: config.http.certificate_life,
-                sign,
-            }),
+            issuer: credentials
+                .secrets
+                .map(|it| issuer(it, credentials.cluster, config)),
             has_saved_secrets: file.has_saved_secrets,
             stored: renewer.stored.subscribe(),
+            restores: renewer.restores.clone(),
         };
         app.enrol(enrolment, &file.local_token());
         app.recall_tokens(token_list).await;
@@ -114,6 +114,7 @@ impl Renewer {
         let mut managers = Managers::new(self.pin(), Some(self.app.clone()));
         let (mut storing, mut contacting) = (pin!(Fuse::terminated()), pin!(Fuse::terminated()));
         let (mut seen, mut look_at, mut is_unstored) = (Seen::default(), Duration::ZERO, false);
+        let mut restores = self.restores.subscribe();
         loop {
             if look_at <= now().mono {
                 let token_list = token_lists.borrow_and_update().clone().unwrap_or_default();
@@ -150,6 +151,10 @@ impl Renewer {
                             is_unstored = result.is_err();
                             self.machine.handle_stored(now().mono, result);
                             self.stored.send_replace(self.machine.stored());
+                        }
+                        _ = restores.changed() => {
+                            let apart = random_keys().ok().filter(|_| *restores.borrow());
+                            self.machine.handle_restore(now().mono, apart);
                         }
                         () = &mut contacting => {}
                         () = consistent.other_leader(seen.leader) => look_at = Duration::ZERO,

@@ -7,22 +7,22 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use dui_api::trust::{new_key, now, random, sign};
-use dui_node::core::{Key, Keyring, ManagersKeys, NodeName, Role};
+use dui_api::trust::now;
+use dui_node::core::{ManagersKeys, NodeName, Role};
 use dui_node::kv::roster::{self, TokenList};
-use dui_node::{Location, PeerPlace, Place, Port, Provider, Reserved};
+use dui_node::{Location, PeerPlace, Place, Port, Reserved};
 use dui_trust::ca;
 use dui_trust::certificate::pem;
 use dui_trust::host::file::{Chosen, Start};
 use dui_trust::host::join::{self, Wish};
 use dui_trust::host::{HostFile, Join};
-use dui_trust::issuer::Issuer;
 use dui_trust::join_token::{JoinToken, Kind};
 use dui_trust::messages::Credentials;
 use tokio::task::spawn_blocking;
 
+use super::founding::{expected, found, may_be_second, new_file, pin_of, random_keys, text};
 use super::home::CA_FILE;
-use super::host_file::{self, read_secrets};
+use super::host_file;
 use super::managers::Managers;
 use crate::config::{Config, HOST_FILE, TOKEN_FILE, Way, has_file};
 use crate::error::NotStarted;
@@ -79,6 +79,7 @@ impl Host {
             None => Start::Run,
             Some(Way::Init) => Start::Init,
             Some(Way::Restore(_)) => Start::Restore,
+            Some(Way::Prepared(path)) => Start::Prepared(pin_of(path)?),
             Some(Way::Join(token)) => Start::Join(token),
         };
         let file = HostFile::resume(file, start, reserved.has_cluster);
@@ -112,8 +113,7 @@ impl Host {
         }
         // Until the credentials are there: the route to a manager chooses the address, which needs a key.
         config.join.extend(ways);
-        let key = Key::from_slice(&random().map_err(text)?).map_err(text)?;
-        config.node.keys = Keyring::new(vec![key]).map_err(text)?;
+        config.node.keys = random_keys()?;
         config.node.data_dir = Some(dir.clone());
         if let Some(file) = &file {
             recall(&file.chosen, config);
@@ -176,9 +176,26 @@ impl Host {
             .name
             .take()
             .or_else(|| credentials.standing.host.name.parse().ok());
-        node.expect = file.may_found().then_some(1);
+        node.expect = file.founders(expected(node.expect, self.peers.len()));
+        if let Some(founders) = node
+            .expect
+            .filter(|it| file.is_prepared() && 2 * *it as usize <= self.peers.len())
+        {
+            let named = self.peers.len();
+            return Err(format!("with --expect {founders}, the {named} managers of --join could make two clusters: pass the number of all managers").into());
+        }
         if !file.awaits_backup() {
             node.keys = credentials.keyring().map_err(text)?;
+        }
+        if let Some(founders) = node.expect.filter(|_| file.is_prepared())
+            && may_be_second(
+                founders,
+                config.named_hosts(&self.peers),
+                location.advertise(),
+            )
+            .await
+        {
+            config.node.expect = None;
         }
         config.join = self.peers.into_iter().chain(peers_of(&file)).collect();
         let managers_keys = ManagersKeys::parse(&credentials.managers_key).map_err(|it| it.1)?;
@@ -239,21 +256,12 @@ impl Host {
 
     /// Keeps the ways to the managers that this start knows.
     fn remember(&self, file: &mut HostFile, config: &Config) {
-        let by_dns = config.node.discovery.iter().filter_map(|it| match it {
-            Provider::Dns(place) => Some(place),
-            _ => None,
-        });
-        let hosts = self
-            .peers
-            .iter()
-            .chain(by_dns)
-            .filter_map(|it| match &it.host {
-                dui_node::Host::Address(ip) => Some(ip.to_string()),
-                dui_node::Host::Name(name) => Some(name.clone()),
-                dui_node::Host::LinkLocal { .. } => None,
-            });
         let urls = config.http.join_token().map_or(&[][..], |it| &it.addresses);
-        file.remember(urls, &Vec::from_iter(hosts), config.http.client_port.number);
+        file.remember(
+            urls,
+            &config.named_hosts(&self.peers),
+            config.http.client_port.number,
+        );
     }
 
     /// Writes only what differs, so a full disk does not prevent a restart.
@@ -309,40 +317,6 @@ fn warn_of_clock(file: &HostFile, config: &Config) {
             remedy = "set the clock of this host or of the manager: the ends of tokens and certificates depend on it",
         );
     }
-}
-
-fn new_file(pin: [u8; 16]) -> Result<HostFile, String> {
-    Ok(HostFile::new(
-        random().map_err(text)?,
-        new_key().map_err(text)?,
-        pin,
-    ))
-}
-
-/// The file of the first manager.
-fn found(config: &Config, said: roster::Host) -> Result<HostFile, String> {
-    let saved = match &config.http.way {
-        Some(Way::Restore(Some(path))) => read_secrets(path)?,
-        _ => Credentials {
-            cluster: config.node.cluster.to_string(),
-            ..Credentials::default()
-        },
-    };
-    let mut file = HostFile {
-        restores: matches!(config.http.way, Some(Way::Restore(_))),
-        has_saved_secrets: saved.secrets.is_some(),
-        ..new_file([0; 16])?
-    };
-    let new_secrets = || ca::found(random().map_err(text)?, new_key().map_err(text)?).map_err(text);
-    let issuer = Issuer {
-        secrets: saved.secrets.map_or_else(new_secrets, Ok)?,
-        cluster: saved.cluster,
-        certificate_life: config.http.certificate_life,
-        sign,
-    };
-    let public_key = ca::public_key(&file.tls_key).map_err(text)?;
-    let founded = file.found(&issuer, saved.standing, said, public_key, now().wall_ms);
-    founded.map(|()| file).map_err(text)
 }
 
 fn refuse_own_keys(config: &Config) -> Result<(), String> {
@@ -437,10 +411,6 @@ pub(super) fn host_name() -> NodeName {
         .ok()
         .and_then(|it| it.to_str()?.parse().ok());
     name.unwrap_or_else(|| "host".parse().expect("it is a name"))
-}
-
-fn text(error: impl ToString) -> String {
-    error.to_string()
 }
 
 async fn apart<T: Send + 'static>(

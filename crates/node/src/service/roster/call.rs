@@ -36,7 +36,7 @@ pub enum Wish {
 
 #[derive(Clone, Message)]
 pub(in crate::service) struct Ask {
-    #[prost(oneof = "Edit", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "Edit", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
     edit: Option<Edit>,
     #[prost(enumeration = "Wish", tag = "15")]
     wish: i32,
@@ -200,6 +200,7 @@ impl Answer {
             Edit::Expel(_) => {
                 let shares = |other: &&Host| {
                     !other.invitation.is_empty()
+                        && !other.is_prepared()
                         && self
                             .expelled
                             .iter()
@@ -208,6 +209,7 @@ impl Answer {
                 self.hosts = roster.hosts().filter(shares).cloned().collect();
             }
             Edit::AddToken(_) | Edit::RevokeToken(_) | Edit::Advance(_) | Edit::Retire(_) => {}
+            Edit::Rotate(_) => self.steps_left = roster.rotation().steps_left(),
         }
         self
     }
@@ -246,6 +248,7 @@ impl Call for Ask {
             Some(Edit::RevokeToken(name)) => format!("token revoke {name}"),
             Some(Edit::RevokeInvitation(id)) => format!("invite revoke {id}"),
             Some(Edit::Expel(target)) => format!("expel {}", target.text),
+            Some(Edit::Rotate(_)) => "keys rotate".into(),
             // The rest needs the secrets of the cluster, whatever token or role a worker has.
             Some(_)
                 if service
