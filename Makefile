@@ -4,7 +4,7 @@
 #   make check  formatting, lints, licences and quick unit tests: for every edit
 #   make test   unit tests, simulators and real nodes on loopback; needs only Rust and a C compiler
 #   make test-all  everything a change must pass; needs root and Docker, and installs the rest
-#   make deploy-test  more of what runs in containers, about 15 minutes
+#   make deploy-test  more of what runs in containers, about 35 minutes
 #   make compat  compare with each release, and upgrade from it; COMPAT=surface runs one part
 #   make release-check  the long tests of safety and compatibility, within two hours
 #   make soak   the long tests, for many hours; SOAK=store runs one, SOAK=list names them
@@ -211,6 +211,7 @@ deploy-test: $(if $(DUI_BIN),,stripped)
 	@python3 -m tests.deploy.kubelet "$(DEPLOYED)"
 	@python3 -m tests.deploy.systemd "$(DEPLOYED)"
 	@python3 -m tests.deploy.swarm "$(DEPLOYED)"
+	@python3 -m tests.deploy.protected "$(DEPLOYED)"
 
 docs:
 	@RUSTDOCFLAGS="-D warnings" cargo doc --quiet --workspace --no-deps --bin dui

@@ -5,9 +5,10 @@
 FROM scratch
 COPY licenses /licenses
 COPY dui /dui
-# An empty directory that belongs to the user of the image. So a new volume at
-# /data also belongs to this user.
+# Empty directories that belong to the user of the image. So a new volume
+# there also belongs to this user.
 COPY --chown=65532:65532 data /data
+COPY --chown=65532:65532 data /backups
 # This must be a number, because the image has no /etc/passwd with user names.
 USER 65532:65532
 # Uses the address of the container's network.

@@ -1,4 +1,5 @@
-# Three managers that elect a leader, and any number of workers.
+# Three managers and any number of workers, with key files and without TLS.
+# For a new cluster, use deploy/compose.
 #
 #   make image                                     # or: docker-compose build
 #   deploy/create-secrets.sh deploy/docker/secrets

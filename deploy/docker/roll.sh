@@ -67,7 +67,7 @@ managers_are_whole() {
 
 # Compose would notice a missing secret only after the first manager is gone.
 while read -r file; do
-    [[ -f "$file" ]] || fail "there is no secret $file: run \`deploy/create-secrets.sh $(dirname "$file")\` first"
+    [[ -f "$file" ]] || fail "there is no secret $file: put it back, or with key files run \`deploy/create-secrets.sh $(dirname "$file")\`"
 done < <("${compose[@]}" config | sed -n '/^secrets:/,/^[^ ]/s|^ *file: /|/|p')
 
 whole="all managers are ready and vote"
@@ -85,7 +85,7 @@ mapfile -t workers < <(containers_of worker)
 for worker in "${workers[@]}"; do
     echo "roll: worker ${worker:0:12}"
     docker stop "$worker" >/dev/null
-    docker rm "$worker" >/dev/null
+    docker rm --volumes "$worker" >/dev/null
     before="$(containers_of worker)"
     "${compose[@]}" up --detach --no-deps --no-recreate --scale "worker=${#workers[@]}" worker
     for new in $(containers_of worker); do

@@ -1,12 +1,14 @@
 #!/usr/bin/env bash
-# Deploys stack.yml, or updates it.
+# Deploys a stack, or updates it. With the secrets dui_secrets and dui_line, which
+# have the files of `dui init --prepare`, that is protected.yml. Without them, it
+# is stack.yml, which has key files. A deployed stack keeps its kind.
 #
 #   create-docker-stack.sh HOST…            the hosts that get a manager: usually three
 #   create-docker-stack.sh                  the same hosts as before
 #   create-docker-stack.sh --demand-proof   the last step when a cluster adopts the managers' key
 #
 # Run this script on a Swarm manager. It labels the hosts, and creates the
-# network and the secrets if they do not exist. Then it deploys the stack. It
+# network and the key files if they do not exist. Then it deploys the stack. It
 # waits until Swarm has replaced all outdated tasks, and until there is a leader.
 #
 # A cluster that has no managers' key gets one, but does not demand its proof
@@ -17,7 +19,7 @@
 #   docker save dui | ssh HOST docker load
 #
 # Set DUI_IMAGE if your image is not `dui`, and DUI_STACK if your stack is not
-# `dui`. stack.yml contains the other variables. A deployed stack keeps its image
+# `dui`. The two files have the other variables. A deployed stack keeps its image
 # and its secrets, unless you set their variables. Set all other variables each time.
 set -euo pipefail
 here="$(dirname "$(readlink -f "$0")")"
@@ -68,6 +70,10 @@ ask() {
     docker exec --env DUI_TOKEN "${container:-$(container_of worker)}" /dui "$@"
 }
 
+has() {
+    docker secret inspect "$1" >/dev/null 2>&1
+}
+
 update_state() {
     docker service inspect --format '{{with .UpdateStatus}}{{.State}}{{end}}' "$1"
 }
@@ -97,6 +103,18 @@ export DUI_IMAGE="${DUI_IMAGE:-${image:-dui}}"
 export DUI_KEY_SECRET="${DUI_KEY_SECRET:-${key_secret:-dui_cluster_key}}"
 export DUI_TOKENS_SECRET="${DUI_TOKENS_SECRET:-${tokens_secret:-dui_tokens}}"
 export DUI_ADMIN_SECRET="${DUI_ADMIN_SECRET:-${admin_secret:-dui_admin_token}}"
+secrets_deployed="$(deployed_secret secrets)"
+line_deployed="$(deployed_secret line worker)"
+secrets="${DUI_SECRETS_SECRET:-${secrets_deployed:-${stack}_secrets}}"
+line="${DUI_LINE_SECRET:-${line_deployed:-${stack}_line}}"
+file=stack.yml
+if [[ -z "$key_secret" ]] && { [[ -n "${DUI_SECRETS_SECRET:-}" ]] || has "$secrets" || has "$line"; }; then
+    file=protected.yml
+    export DUI_SECRETS_SECRET="$secrets" DUI_LINE_SECRET="$line"
+    for secret in "$secrets" "$line"; do
+        has "$secret" || fail "there is no secret '$secret': create it as docs/containers.md describes"
+    done
+fi
 docker image inspect "$DUI_IMAGE" >/dev/null 2>&1 ||
     fail "there is no image '$DUI_IMAGE': run \`make image\`, or set DUI_IMAGE; the other hosts need it, too"
 
@@ -116,6 +134,8 @@ managers="$(labelled)"
 # Keep the number of managers that created the cluster, even if there are more
 # managers now. With another number, Swarm would restart all of them.
 expect="$(deployed '{{range .Env}}{{println .}}{{end}}' | sed -n 's/^DUI_EXPECT=//p')"
+# But with prepared secrets, a few managers without volumes must not be enough for a new cluster.
+[[ "$file" == stack.yml ]] || ((managers <= ${expect:-0})) || expect="$managers"
 export DUI_MANAGERS="${DUI_MANAGERS:-${expect:-$managers}}"
 
 "$here/create-docker-network.sh"
@@ -124,55 +144,55 @@ export DUI_MANAGERS="${DUI_MANAGERS:-${expect:-$managers}}"
 put() {
     docker secret create "$1" - >/dev/null
 }
-has() {
-    docker secret inspect "$1" >/dev/null 2>&1
-}
 dui() {
     docker run --rm --interactive --log-driver none --network none "$DUI_IMAGE" "$@"
 }
 fail_missing() {
     fail "there is no secret '$1': create it as docs/security.md describes, or unset $2"
 }
-# Nodes with a new key could not reach the running nodes.
-((!is_update)) || has "$DUI_KEY_SECRET" || fail_missing "$DUI_KEY_SECRET" DUI_KEY_SECRET
-# This key comes first, so that a second attempt does not take a new cluster for an existing one.
-if ! has "$private"; then
-    [[ -z "$private_deployed" ]] || fail_missing "$private" DUI_MANAGERS_KEY_SECRET
-    for secret in "$public" {"$private","$public"}_optional; do
-        ! has "$secret" || fail "the secret '$secret' belongs to '$private', which is missing: remove it, and try again"
-    done
-    key="$(dui keys generate --managers </dev/null)" ||
-        fail "the image '$DUI_IMAGE' cannot make a managers' key: set DUI_IMAGE to a newer one"
-    half="$(dui keys public <<<"$key")"
-    # Swarm can neither change a secret nor show it. So an existing cluster gets the secrets for both steps now.
-    if has "$DUI_KEY_SECRET"; then
-        put "${private}_optional" <<<"$key"$'\nproof optional'
-        put "${public}_optional" <<<"$half"$'\nproof optional'
-    fi
-    put "$public" <<<"$half"
-    put "$private" <<<"$key"
-fi
-has "$public" || fail_missing "$public" DUI_MANAGERS_PUB_SECRET
 suffix=""
-if ((!must_demand)) && has "${private}_optional"; then
-    suffix=_optional
-elif ((is_update && !must_demand)) && [[ -z "$private_deployed" || "$private_deployed" == *_optional ]]; then
-    fail "the secret '$private' could cut off running nodes: unset DUI_MANAGERS_KEY_SECRET and DUI_MANAGERS_PUB_SECRET, or set them to unused names"
-fi
-export DUI_MANAGERS_KEY_SECRET="$private$suffix" DUI_MANAGERS_PUB_SECRET="$public$suffix"
-if ! has "$DUI_KEY_SECRET"; then
-    key="$(dui keys generate </dev/null)"
-    put "$DUI_KEY_SECRET" <<<"$key"
-fi
-if ! has "$DUI_TOKENS_SECRET"; then
-    # The first line is for the nodes. The second line is the token.
-    token="$(dui token generate --role admin --name admin </dev/null)"
-    put "$DUI_ADMIN_SECRET" <<<"${token##*$'\n'}"
-    put "$DUI_TOKENS_SECRET" <<<"${token%%$'\n'*}"
-fi
+provide_key_files() {
+    # Nodes with a new key could not reach the running nodes.
+    ((!is_update)) || has "$DUI_KEY_SECRET" || fail_missing "$DUI_KEY_SECRET" DUI_KEY_SECRET
+    # This key comes first, so that a second attempt does not take a new cluster for an existing one.
+    if ! has "$private"; then
+        [[ -z "$private_deployed" ]] || fail_missing "$private" DUI_MANAGERS_KEY_SECRET
+        for secret in "$public" {"$private","$public"}_optional; do
+            ! has "$secret" || fail "the secret '$secret' belongs to '$private', which is missing: remove it, and try again"
+        done
+        key="$(dui keys generate --managers </dev/null)" ||
+            fail "the image '$DUI_IMAGE' cannot make a managers' key: set DUI_IMAGE to a newer one"
+        half="$(dui keys public <<<"$key")"
+        # Swarm can neither change a secret nor show it. So an existing cluster gets the secrets for both steps now.
+        if has "$DUI_KEY_SECRET"; then
+            put "${private}_optional" <<<"$key"$'\nproof optional'
+            put "${public}_optional" <<<"$half"$'\nproof optional'
+        fi
+        put "$public" <<<"$half"
+        put "$private" <<<"$key"
+    fi
+    has "$public" || fail_missing "$public" DUI_MANAGERS_PUB_SECRET
+    if ((!must_demand)) && has "${private}_optional"; then
+        suffix=_optional
+    elif ((is_update && !must_demand)) && [[ -z "$private_deployed" || "$private_deployed" == *_optional ]]; then
+        fail "the secret '$private' could cut off running nodes: unset DUI_MANAGERS_KEY_SECRET and DUI_MANAGERS_PUB_SECRET, or set them to unused names"
+    fi
+    export DUI_MANAGERS_KEY_SECRET="$private$suffix" DUI_MANAGERS_PUB_SECRET="$public$suffix"
+    if ! has "$DUI_KEY_SECRET"; then
+        key="$(dui keys generate </dev/null)"
+        put "$DUI_KEY_SECRET" <<<"$key"
+    fi
+    if ! has "$DUI_TOKENS_SECRET"; then
+        # The first line is for the nodes. The second line is the token.
+        token="$(dui token generate --role admin --name admin </dev/null)"
+        put "$DUI_ADMIN_SECRET" <<<"${token##*$'\n'}"
+        put "$DUI_TOKENS_SECRET" <<<"${token%%$'\n'*}"
+    fi
+}
+[[ "$file" != stack.yml ]] || provide_key_files
 
 # Without a registry, Docker cannot find a digest for the image.
-docker stack deploy --resolve-image never --compose-file "$here/stack.yml" "$stack"
+docker stack deploy --resolve-image never --compose-file "$here/$file" "$stack"
 
 if ((is_update)); then
     # A deployment clears the state of the last update. The state stays empty if no task is

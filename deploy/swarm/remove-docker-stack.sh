@@ -6,7 +6,7 @@
 #   remove-docker-stack.sh --all     also removes these, and the labels of the hosts
 #
 # Docker only removes volumes on its own host. On the other hosts, run `docker
-# volume rm dui_data`.
+# volume rm dui_data`. The volumes dui_backups always stay.
 #
 # Set the same variables as for create-docker-stack.sh. If the stack is deployed,
 # this script reads the names of the secrets from it.
@@ -50,8 +50,18 @@ tokens_secret="$(secret_of tokens "${DUI_TOKENS_SECRET:-dui_tokens}")"
 admin_secret="$(secret_of admin_token "${DUI_ADMIN_SECRET:-dui_admin_token}")"
 private="$(secret_of managers_key "${DUI_MANAGERS_KEY_SECRET:-${stack}_managers_key}")"
 public="$(secret_of managers_pub "${DUI_MANAGERS_PUB_SECRET:-${stack}_managers_pub}" worker)"
+secrets="$(secret_of secrets "${DUI_SECRETS_SECRET:-${stack}_secrets}")"
+line="$(secret_of line "${DUI_LINE_SECRET:-${stack}_line}" worker)"
 private="${private%_optional}"
 public="${public%_optional}"
+if docker secret inspect "$secrets" >/dev/null 2>&1 && [[ -z "$(secret_of cluster_key "")" ]]; then
+    own=("$secrets" "$line")
+    variables="DUI_SECRETS_SECRET=$secrets DUI_LINE_SECRET=$line"
+else
+    own=("$key_secret" "$tokens_secret" "$admin_secret" {"$private","$public"}{,_optional})
+    variables="DUI_KEY_SECRET=$key_secret DUI_TOKENS_SECRET=$tokens_secret DUI_ADMIN_SECRET=$admin_secret"
+    variables+=" DUI_MANAGERS_KEY_SECRET=$private DUI_MANAGERS_PUB_SECRET=$public"
+fi
 
 # Read the ids of the tasks now. Docker does not list tasks any more after their service is removed.
 mapfile -t services < <(docker service ls --quiet --filter "label=com.docker.stack.namespace=$stack")
@@ -70,9 +80,7 @@ for task in "${tasks[@]}"; do
 done
 if [[ "${1:-}" != --all ]]; then
     echo "remove-docker-stack: removed; the volumes, the network and the secrets stay"
-    [[ -z "$image" ]] || echo "remove-docker-stack: to deploy the same stack again, set DUI_IMAGE=$image" \
-        "DUI_KEY_SECRET=$key_secret DUI_TOKENS_SECRET=$tokens_secret DUI_ADMIN_SECRET=$admin_secret" \
-        "DUI_MANAGERS_KEY_SECRET=$private DUI_MANAGERS_PUB_SECRET=$public"
+    [[ -z "$image" ]] || echo "remove-docker-stack: to deploy the same stack again, set DUI_IMAGE=$image $variables"
     exit 0
 fi
 
@@ -82,7 +90,7 @@ remove() {
 }
 wait_until "network $network is removed" "\`docker network rm $network\` says why." remove network "$network"
 wait_until "the volume is removed" "\`docker volume rm ${stack}_data\` says why." remove volume "${stack}_data"
-for secret in "$key_secret" "$tokens_secret" "$admin_secret" {"$private","$public"}{,_optional}; do
+for secret in "${own[@]}"; do
     wait_until "secret $secret is removed" "\`docker secret rm $secret\` says why." remove secret "$secret"
 done
 for host in $(docker node ls --quiet); do

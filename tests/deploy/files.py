@@ -214,6 +214,20 @@ class Secrets(unittest.TestCase):
         self.assertEqual(json.dumps(demanding), json.dumps(adopting).replace("proof optional\\n", ""))
         self.assertEqual(secrets(demanding["dui"]), demanding)
 
+    def test_prepared_secrets_stay_as_they_are_and_a_release_keeps_its_kind(self):
+        prepared, manager = {"secrets": {"prepared": True}}, ("StatefulSet", "dui-manager")
+        found = objects(**prepared)
+        self.assertNotIn("Secret", [kind for kind, _ in found])
+        self.assertNotIn("dui.secrets", str(found["Deployment", "dui-worker"]))
+        secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "dui"}, "data": {"dui.secrets": ""}}
+        for existing in secret, found[manager]:
+            with lookup.serving([existing]) as flags:
+                self.assertEqual(charts.rendered({}, *flags), charts.rendered(prepared))
+        with lookup.serving([objects()[manager]]) as flags, self.assertRaisesRegex(charts.Refused, "has key files"):
+            charts.rendered(prepared, *flags)
+        with self.assertRaisesRegex(charts.Refused, "must not get dui.secrets"):
+            objects(secrets={"prepared": True, "existing": "mine"})
+
     def test_an_existing_secret_alone_works_as_before(self):
         found = objects(secrets={"existing": "mine"})
         for spec in pod(found, "Deployment", "dui-worker"), pod(found, "StatefulSet", "dui-manager"):

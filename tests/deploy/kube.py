@@ -21,7 +21,7 @@ from tests.harness.containers import docker
 PACKAGES = ["kubernetes-server=1.34", "kubernetes-node=1.34", "kubernetes-client=1.34", "kubernetes-helm", "coredns"]
 HOST, ADDRESS, PODS, SERVICES = "host", "10.244.0.1", "10.244.0.0/24", "10.96.0.0/24"
 # Each volume is used once.
-VOLUMES = 30
+VOLUMES = 45
 PATIENCE_S = 120
 
 KUBECONFIG = {
@@ -210,5 +210,5 @@ def volume(number):
     """A volume in a directory of the host."""
     here = {"key": "kubernetes.io/hostname", "operator": "In", "values": [HOST]}
     return {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": f"volume-{number}"}, "spec": {
-        "capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "local": {"path": f"/var/lib/volumes/{number}"},
+        "capacity": {"storage": "8Gi"}, "accessModes": ["ReadWriteOnce"], "local": {"path": f"/var/lib/volumes/{number}"},
         "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [here]}]}}}}

@@ -1,4 +1,4 @@
-"""The commands of docs/kubernetes.md work in a real Kubernetes cluster.
+"""The commands of docs/kubernetes.md work in a real Kubernetes cluster, with key files.
 
 The show takes the commands from the page, and does between them what the text says.
 After each section, it checks the result. `tests/deploy/kube.py` has the cluster.
@@ -23,8 +23,7 @@ class Reader:
 
     def __init__(self, show, cluster):
         self.show, self.cluster = show, cluster
-        self.unread = [block for block in blocks(PAGE) if block.language == "sh"]
-        self.unread += [block for page in PAGES if page != PAGE for block in blocks(page)
+        self.unread = [block for page in [PAGE, *(it for it in PAGES if it != PAGE)] for block in blocks(page)
                         if "tests/deploy/kubernetes.py" in block.reason]
 
     def commands(self, text):
@@ -100,7 +99,7 @@ def main(show):
 
 def install(reader):
     # The first command builds the image. This machine has done that.
-    _, *commands = reader.commands("helm install")
+    _, *commands = reader.commands("make image") + reader.commands("helm install")
     reader.cluster.load(commands[0].split()[2])
     reader.type(*commands)
     reader.members(5)

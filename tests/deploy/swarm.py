@@ -40,7 +40,7 @@ def load(host, image):
                        stdin=saved.stdout, check=True, capture_output=True)
 
 
-class Swarm(unittest.TestCase):
+class Hosts(unittest.TestCase):
     def setUp(self):
         self.stage = lab.Stage("swarm", BINARY)
         self.addCleanup(shutil.rmtree, self.stage.dir, ignore_errors=True)
@@ -74,6 +74,8 @@ class Swarm(unittest.TestCase):
         given = [f"{name}={value}" for name, value in {"DUI_IMAGE": IMAGE, **variables}.items()]
         return self.hosts[0].sh("env", *given, "/deploy/swarm/create-docker-stack.sh", *hosts)
 
+
+class Swarm(Hosts):
     def task(self, service, number=0):
         """The container of a service on the first host, or on another one."""
         label = f"label=com.docker.swarm.service.name=dui_{service}"

@@ -12,13 +12,17 @@ image:
 cluster: dui
 
 secrets:
-  # The name of the managers' secret, with the files cluster.key, tokens,
+  # Whether the secrets have the files of `dui init --prepare`: dui.secrets for the
+  # managers, and worker.join for the workers. The chart sees that by itself, unless
+  # a tool renders it without the cluster. Without these files, it uses key files.
+  prepared: false
+  # The name of the managers' secret, with dui.secrets, or with cluster.key, tokens,
   # managers.key and admin.token. If this is empty, the chart creates the secrets.
   # Upgrades and `helm uninstall` keep them. If a tool such as Argo CD renders the
   # chart without the cluster, set a name here. Otherwise the tool would create
   # new keys each time.
   existing: ""
-  # Only with `existing`: the name of the workers' secret, with the files
+  # Only with `existing`: the name of the workers' secret, with worker.join, or with
   # cluster.key, tokens and managers.pub. If this is empty, the cluster has no
   # managers' key, and workers get the managers' secret.
   workers: ""
@@ -39,6 +43,8 @@ managers:
     # size, set settings.DUI_QUOTA_BYTES and resources.limits: see docs/kubernetes.md.
     # Kubernetes refuses an upgrade that changes the size.
     size: 1Gi
+    # With prepared secrets: the volume for the last 24 hourly backups.
+    backupSize: 8Gi
     # If this is empty, Kubernetes uses its default storage class.
     storageClass: ""
   resources:

@@ -26,6 +26,23 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 {{ .Values.secrets.existing | default (include "dui.name" .) }}
 {{- end -}}
 
+{{/* Not empty if the secrets are those of `dui init --prepare`. A release keeps its kind. */}}
+{{- define "dui.prepared" -}}
+{{- $secret := lookup "v1" "Secret" .Release.Namespace (include "dui.secret" .) -}}
+{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%v-manager" (include "dui.name" .)) -}}
+{{- $runsSo := contains "/secrets/dui.secrets" (toYaml $running) -}}
+{{- if or .Values.secrets.prepared $runsSo (hasKey ($secret.data | default (dict)) "dui.secrets") -}}
+{{- if and $running (not $runsSo) -}}
+{{- fail "this release has key files, and cannot take prepared secrets. Install a new release, and restore a backup into it" -}}
+{{- else if not .Values.managers.persistence.enabled -}}
+{{- fail "with prepared secrets, the managers need their volumes. Set managers.persistence.enabled=true" -}}
+{{- else if and .Values.secrets.existing (not .Values.secrets.workers) -}}
+{{- fail "workers must not get dui.secrets. Set secrets.workers to a secret with worker.join" -}}
+{{- end -}}
+true
+{{- end -}}
+{{- end -}}
+
 {{/* Empty if the cluster has no managers' key. */}}
 {{- define "dui.workersSecret" -}}
 {{- $secrets := .Values.secrets -}}
@@ -72,6 +89,8 @@ they may already store more. That includes a release that runs without a quota.
 {{- $isUnlimited := and $running (not (contains "DUI_QUOTA_BYTES" (toYaml $running))) -}}
 {{- $isDefault := and (eq .role "manager") $managers.persistence.enabled (eq $managers.persistence.size "1Gi") (not $settings.DUI_QUOTA_BYTES) (not $isUnlimited) -}}
 {{- $workersSecret := include "dui.workersSecret" $root -}}
+{{- $isPrepared := include "dui.prepared" $root -}}
+{{- $name := include "dui.name" $root -}}
 {{- $isLimited := and (eq .role "worker") $workersSecret -}}
 {{- $resources := .of.resources | default (dict) -}}
 {{- $requests := $resources.requests | default (dict) -}}
@@ -134,7 +153,13 @@ spec:
     - name: dui
       image: {{ include "dui.image" $root }}
       imagePullPolicy: {{ $root.Values.image.pullPolicy }}
+      {{- if not $isPrepared }}
       args: ["run", "--token-file", "/secrets/tokens"]
+      {{- else if $isLimited }}
+      args: ["join", "--join-token-file", "/secrets/worker.join"]
+      {{- else }}
+      args: ["init", "--secrets", "/secrets/dui.secrets"]
+      {{- end }}
       env:
         - name: DUI_NAME
           valueFrom:
@@ -153,10 +178,28 @@ spec:
         {{- end }}
         - name: DUI_BIND
           value: auto
+        {{- if not (and $isPrepared (eq $root.Values.cluster "dui")) }}
         - name: DUI_CLUSTER
           value: {{ $root.Values.cluster | quote }}
+        {{- end }}
         - name: DUI_ROLE
           value: {{ .role }}
+        {{- if $isPrepared }}
+        {{- $service := printf "%s.%s" $name $root.Release.Namespace }}
+        {{- $own := dict "DUI_DISCOVERY" (printf "dns:%s-managers" $name) }}
+        {{- if $isLimited }}
+        {{- $_ := set $own "DUI_DATA_DIR" "/data" }}
+        {{- else }}
+        {{- $_ := set $own "DUI_TLS_NAME" (printf "%s,%s,%[2]s.svc,%[2]s.svc.cluster.local" $name $service) }}
+        {{- $_ := set $own "DUI_BACKUP_DIR" "/backups" }}
+        {{- end }}
+        {{- range $variable, $value := $own }}
+        {{- if not (hasKey $settings $variable) }}
+        - name: {{ $variable }}
+          value: {{ $value }}
+        {{- end }}
+        {{- end }}
+        {{- else }}
         - name: DUI_DISCOVERY
           value: dns:{{ include "dui.name" $root }}-nodes
         - name: DUI_KEY_FILE
@@ -169,6 +212,7 @@ spec:
         # This is for commands in the container, such as `dui members`. The node uses the flag --token-file.
         - name: DUI_TOKEN_FILE
           value: /secrets/admin.token
+        {{- end }}
         {{- end }}
         - name: DUI_DRAIN
           value: {{ $stop.drain }}s
@@ -237,10 +281,21 @@ spec:
         {{- if .of.persistence.enabled }}
         - {name: data, mountPath: /data}
         {{- end }}
+        {{- if $isPrepared }}
+        - {name: backups, mountPath: /backups}
+        {{- end }}
+        {{- else if $isPrepared }}
+        - {name: data, mountPath: /data}
         {{- end }}
   volumes:
     - name: secrets
       secret:
         secretName: {{ if $isLimited }}{{ $workersSecret }}{{ else }}{{ include "dui.secret" $root }}{{ end }}
         defaultMode: 0440
+    {{- if and $isPrepared $isLimited }}
+        items: [{key: worker.join, path: worker.join}]
+    # Each pod joins as a new host.
+    - name: data
+      emptyDir: {}
+    {{- end }}
 {{- end -}}

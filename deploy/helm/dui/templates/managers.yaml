@@ -29,5 +29,17 @@ spec:
         resources:
           requests:
             storage: {{ .size }}
+    {{- if include "dui.prepared" $ }}
+    - metadata:
+        name: backups
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .storageClass }}
+        storageClassName: {{ . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .backupSize }}
+    {{- end }}
   {{- end }}
   {{- end }}

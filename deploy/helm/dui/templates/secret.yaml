@@ -1,4 +1,4 @@
-{{- if not .Values.secrets.existing }}
+{{- if not (or .Values.secrets.existing (include "dui.prepared" .)) }}
 {{- $name := include "dui.name" . }}
 {{- $old := lookup "v1" "Secret" .Release.Namespace $name }}
 {{- $files := dict }}

@@ -31,3 +31,21 @@ spec:
     {{- include "dui.selector" . | nindent 4 }}
   ports:
     - {name: client, port: {{ .Values.service.port }}, targetPort: client, protocol: TCP}
+{{- if include "dui.prepared" . }}
+---
+# Hosts get their keys and certificates under this name.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "dui.name" . }}-managers
+  labels:
+    {{- include "dui.labels" . | nindent 4 }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    {{- include "dui.selector" . | nindent 4 }}
+    app.kubernetes.io/component: manager
+  ports:
+    - {name: client, port: 7777, targetPort: client, protocol: TCP}
+{{- end }}

@@ -22,12 +22,18 @@ spec:
     - name: leader
       image: {{ include "dui.image" . }}
       imagePullPolicy: {{ .Values.image.pullPolicy }}
+      {{- $isPrepared := include "dui.prepared" . }}
+      {{- if $isPrepared }}
+      args: ["health", "--ready", "--addr", "http://{{ include "dui.name" . }}-manager-0.{{ include "dui.name" . }}-nodes:8888"]
+      {{- else }}
       args: ["leader", "--addr", "http://{{ include "dui.name" . }}-manager-0.{{ include "dui.name" . }}-nodes:7777", "--token-file", "/secrets/admin.token"]
+      {{- end }}
       securityContext:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
         capabilities:
           drop: [ALL]
+      {{- if not $isPrepared }}
       volumeMounts:
         - {name: secrets, mountPath: /secrets, readOnly: true}
   volumes:
@@ -36,3 +42,4 @@ spec:
         secretName: {{ include "dui.secret" . }}
         items: [{key: admin.token, path: admin.token}]
         defaultMode: 0440
+      {{- end }}
