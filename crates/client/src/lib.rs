@@ -19,6 +19,7 @@
 //! `Client::with_ca`.
 
 mod access;
+mod address;
 mod binary;
 mod client;
 mod clock;

@@ -3,6 +3,7 @@
 pub(crate) mod follow;
 pub(crate) mod issuer;
 pub(crate) mod routes;
+mod shown;
 pub(crate) mod state;
 mod system;
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use axum::Extension;
 use axum::extract::State;
 use dui_client::{
-    ApiToken, Code, Expulsion, HostList, Invitation, InvitationList, JoinedHost, NewInvitation,
-    NewToken, Problem, Protection, Rollout, TokenList, parse_duration, rfc3339,
+    ApiToken, Code, Expulsion, HostList, Invitation, InvitationList, NewInvitation, NewToken,
+    Problem, Protection, Rollout, TokenList, parse_duration,
 };
 use dui_kv::roster::{self, Edit, Host, Target};
 use dui_node::service::Error;
@@ -21,6 +21,7 @@ use rustls::pki_types::pem::PemObject;
 use serde::de::DeserializeOwned;
 
 use super::issuer::refusal;
+use super::shown::{shown_host, shown_invitation, shown_rollout, shown_token};
 use super::system::{now, random};
 use crate::access::audit::{Created, Revoked};
 use crate::access::auth::{LOCAL, Role, Token};
@@ -490,52 +491,6 @@ async fn addresses(app: &App, token_list: &roster::TokenList) -> Result<Vec<Stri
 
 async fn own_url(app: &App) -> Result<String, Refusal> {
     Ok(app.etcd().own_url(&ask(app.handle().this()).await?.member))
-}
-
-fn shown_token(row: &roster::Token) -> ApiToken {
-    let mut it = ApiToken::default();
-    if let Ok(line) = row.line.parse::<Token>() {
-        it.role = line.role().as_str().into();
-        let texts = |all: &[Vec<u8>]| {
-            all.iter()
-                .map(|it| String::from_utf8_lossy(it).into())
-                .collect()
-        };
-        (it.prefixes, it.read_prefixes) = (texts(line.prefixes()), texts(line.read_prefixes()));
-        it.read_services = line.read_services().into();
-        it.services = line.services().into();
-        it.quota_bytes = line.rights().quota_bytes();
-    }
-    it.name.clone_from(&row.name);
-    (it.created_at, it.expires_at) = (rfc3339(row.created_ms), row.expires_ms.map(rfc3339));
-    it
-}
-
-fn shown_invitation(row: roster::Invitation) -> Invitation {
-    let mut it = Invitation::default();
-    (it.id, it.role, it.tls_names) = (row.id, role(row.is_manager), row.tls_names);
-    (it.created_at, it.expires_at) = (rfc3339(row.created_ms), rfc3339(row.expires_ms));
-    (it.used, it.uses) = (row.uses, row.uses_max);
-    it
-}
-
-fn shown_host(row: Host) -> JoinedHost {
-    let mut it = JoinedHost::default();
-    (it.id, it.name, it.role, it.ip) = (row.id, row.name, role(row.is_manager), row.ip);
-    it.joined_at = rfc3339(row.joined_ms);
-    it.invitation = Some(row.invitation).filter(|it| !["", Host::PREPARED].contains(&&**it));
-    it
-}
-
-fn shown_rollout(answer: Answer) -> Json<Rollout> {
-    let mut it = Rollout::default();
-    it.steps_left = answer.steps_left;
-    (it.waiting, it.absent) = (answer.progress.waiting, answer.progress.absent);
-    Json(it)
-}
-
-fn role(is_manager: bool) -> String {
-    if is_manager { "manager" } else { "worker" }.into()
 }
 
 fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
