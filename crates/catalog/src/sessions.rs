@@ -36,7 +36,8 @@ pub struct Bond {
     /// or if an older release has stored it.
     pub anchor: String,
     pub checks: Vec<String>,
-    pub has_ttl: bool,
+    /// Whether the sessions have a TTL, and the node is not expelled.
+    pub may_wait: bool,
 }
 
 /// What the leader sees of a mark: the node, its incarnation, and when the checks were registered.
@@ -153,7 +154,7 @@ impl Bond {
     /// Containers leave for good at each upgrade, while a holder behind their load balancer lives on.
     fn loss(&self, catalog: &Catalog) -> Option<Trouble> {
         let has_failed = self.own_node(catalog).is_some_and(|it| !it.has_left);
-        (has_failed || !self.has_ttl || self.mark().is_some()).then_some(NODE_GONE)
+        (has_failed || !self.may_wait || self.mark().is_some()).then_some(NODE_GONE)
     }
 
     /// A node without a data directory returns with another id. But while the session's own node may

@@ -22,7 +22,7 @@ impl Scene {
             node: "bo".into(),
             anchor: String::new(),
             checks: vec![check.into()],
-            has_ttl: true,
+            may_wait: true,
         };
         let (site, reaper) = (Site::of(&["ann", "bo", "bo"]), Reaper::default());
         let mut it = Self {

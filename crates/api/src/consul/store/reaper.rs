@@ -1,6 +1,6 @@
 //! Reaper: does the I/O of [`dui_services::catalog::sessions`].
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,18 +42,12 @@ pub async fn reap(app: App, duty: Duty) {
 
 async fn lead(app: &App, duty: &Duty) {
     let (node, service) = (app.handle(), app.handle().service());
-    let (mut reaper, mut index, mut bonds) = (Reaper::default(), 0, BTreeMap::new());
+    let (mut reaper, mut index, mut bonds) = (Reaper::default(), (0, 0), BTreeMap::new());
     let (mut asked, turns) = (JoinSet::new(), Arc::new(Semaphore::new(TOGETHER_MAX)));
     loop {
         sleep(LOOK_EVERY).await;
-        if let Some(store) = node
-            .consistent()
-            .copy()
-            .filter(|it| it.sessions_index() != index)
-        {
-            (index, bonds) = app
-                .pass(move || (store.sessions_index(), bonds_in(&store)))
-                .await;
+        if let Some(store) = node.consistent().copy().filter(|it| index_of(it) != index) {
+            (index, bonds) = app.pass(move || (index_of(&store), bonds_in(&store))).await;
         }
         while let Some(done) = asked.try_join_next() {
             if let Ok(Some::<(Bond, _, String)>((bond, sight, mark))) = done {
@@ -101,14 +95,23 @@ async fn lead(app: &App, duty: &Duty) {
     }
 }
 
+/// It changes whenever the bonds do.
+fn index_of(store: &Store) -> (u64, u64) {
+    (
+        store.sessions_index(),
+        store.roster().expelled().count() as u64,
+    )
+}
+
 /// The leases of each bond.
 fn bonds_in(store: &Store) -> BTreeMap<Bond, Vec<i64>> {
     let mut all = BTreeMap::<_, Vec<_>>::new();
+    let expelled = BTreeSet::from_iter(store.roster().expelled().map(|it| &it.node));
     for it in store.sessions() {
         let (node, anchor, checks) = (it.node.clone(), it.node_id.clone(), checks(it));
         if !checks.is_empty() {
             all.entry(Bond {
-                has_ttl: it.ttl_ms > 0,
+                may_wait: it.ttl_ms > 0 && !expelled.contains(&it.node_id),
                 node,
                 anchor,
                 checks,
