@@ -204,14 +204,14 @@ impl Port {
     /// Whether this client may use plain HTTP, although the port has TLS. Two conditions must be
     /// true: the client connects through loopback, and the port's configured address
     /// (`client_address`) is not a loopback address. With this exception, commands on the node's
-    /// own host need no certificate files. A default token waives the second condition.
+    /// own host need no certificate files. On a host of `dui init`, the first one is enough.
     pub(crate) fn takes_plain(&self, peer: SocketAddr) -> bool {
         let is_local = peer.ip().to_canonical().is_loopback();
         let is_elsewhere = |app: &App| !app.settings().client_address.ip().is_loopback();
         is_local
             && self
                 .app()
-                .is_some_and(|it| is_elsewhere(it) || it.trust().default_token.borrow().is_some())
+                .is_some_and(|it| is_elsewhere(it) || it.trust().enrolment.get().is_some())
     }
 
     /// Refuses a client that uses plain HTTP on a port with TLS.
