@@ -79,6 +79,7 @@ mod tests {
         for (file, values, has_doubt) in [
             ("[B,B,F,B] B", "80 80 80 80 ODA=", false),
             ("[B][F,B][B,T]", "ODA= 80 80 ODA= on", true),
+            (r#"[B,{"key":"a","flags":null}]"#, "80 ", false),
             ("F B", "80 ODA=", false),
         ] {
             let text = (file.replace('B', r#"{"key":"a","value":"ODA="}"#))

@@ -191,7 +191,8 @@ pub(super) fn is_of_consul(piece: &Piece) -> Option<bool> {
         .iter()
         .all(|it| ["key", "value", "flags"].contains(&&**it));
     let could_be = is_bare && fields.value.iter().all(|it| STANDARD.decode(it).is_ok());
-    Some(fields.flags().is_some()).filter(|is| *is || !could_be)
+    Some(fields.flags().is_some() || could_be && names.contains("flags"))
+        .filter(|is| *is || !could_be)
 }
 
 impl Fields {
