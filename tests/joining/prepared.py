@@ -44,7 +44,7 @@ class Prepared(Story):
         self.assertEqual(town.report(cy, "leader")["cluster_id"], cluster)
         town.dui(ann, "put", "--consistent", "colour", "blue")
         town.dui(ann, "backup", backup)
-        self.fails("has_cluster|a cluster", ann, "restore", backup)
+        self.fails("belongs to cluster", ann, "restore", backup)
 
         self.wipe(*managers)
         town.logs(town.launch(ann, *line), "ready")

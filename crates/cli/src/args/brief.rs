@@ -26,11 +26,12 @@ const SHOWN: &[(&str, &[&str], &str)] = &[
     ),
     ("key-file", &["run", "doctor"], "File with the cluster key"),
     ("config", &["run", "doctor"], "TOML file with settings"),
+    ("prepare", &["init"], "Only writes secrets for all hosts"),
     ("restore", &["init"], "Begins with this backup"),
     (
         "secrets",
         &["init"],
-        "With --restore: the file of \"dui backup --secrets\"",
+        "The file of --prepare, or of \"dui backup --secrets\"",
     ),
     ("systemd", &["init", "join"], "Runs the node as dui.service"),
     ("addr", &["doctor"], "Address of the node"),

@@ -91,6 +91,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         &[
             "dui init",
             "dui init --systemd",
+            "dui init --prepare secrets --join m1,m2,m3",
             "dui init --restore dui.backup --secrets dui.secrets",
         ],
     ),
