@@ -62,7 +62,7 @@ POINTERS = {path for path in (REPO / "docs").rglob("*.md") if path.read_bytes().
 PAGES = [REPO / "README.md", *sorted(set((REPO / "docs").rglob("*.md")) - POINTERS - {SUMMARY})]
 FENCE = re.compile(r"\s*```([^\s`]*) ?(.*)")
 # Commands that run until they are stopped.
-LASTS = re.compile(r"dui (run|init|join|up|watch|migrate|lease keep-alive|service run)\b(?!.*--print-config)"
+LASTS = re.compile(r"dui (run|init|join|up|watch|migrate|lease keep-alive|service run)\b(?!.*--(?:print-config|prepare))"
                    r"|dui .*--watch\b|curl .*-N\b|go run|python3 |etcd |consul agent ")
 # The line that such a command prints when it has started.
 STARTED = {"run": "… ready …", "migrate": "follows …", "lease keep-alive": "694d81417acd4754 10s",

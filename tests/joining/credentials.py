@@ -37,6 +37,25 @@ class Credentials(Story):
             town.dui(manager.host, "token", "revoke", "kube")
         self.assertEqual((first / "ca.pem").read_text(), town.ca.read_text())
         self.fails("exists", manager.host, "token", "create", "--role", "read", "--name", "b", "--certificate", first)
+        self.keeps_kinds_apart(manager, own, first)
+
+    def keeps_kinds_apart(self, manager, own, client):
+        """A node's certificate is no client's, even if its CA may sign clients. A client's is no node's."""
+        town, reads = self.town, len(manager.events("tls_read"))
+        with (own / "ca.pem").open("a") as authorities, (own / "tokens").open("a") as tokens:
+            authorities.write(town.ca.read_text())
+            tokens.write("admin:*:cert\n")
+        town.until("it is read", lambda: manager.logged().count('"tls_read"') > reads)
+        # In the host's file, the key follows the head, the checksum and the secret.
+        stored = (town.data_dir(manager.host) / "host.papers").read_bytes()[58:]
+        key = ssl.DER_cert_to_PEM_cert(stored[3:3 + stored[1]])
+        (own / "node.key").write_text(key.replace("CERTIFICATE", "PRIVATE KEY"))
+        with self.laptop.entered():
+            (own / "node.pem").write_text(ssl.get_server_certificate((manager.host.ip, joined.PORT)))
+        with self.assertRaisesRegex(ssl.SSLError, "UNSUPPORTED_CERTIFICATE"):
+            self.shows(manager, own, "a", "node")
+        town.run(self.laptop, "run", "--tls-cert", client / "client.pem", "--tls-key", client / "client.key")
+        self.fails("certificate", self.laptop, "members", "--addr", f"https://{LOCAL}", "--ca-file", town.ca)
 
     def test_a_default_token_serves_only_programs_and_a_session_ends_with_the_boot_of_its_host(self):
         (manager,), town, file = self.begin(workers=0), self.town, self.stage.dir / "default.token"
@@ -67,6 +86,9 @@ class Credentials(Story):
         town.logs(manager, "session_ended")
         self.assertEqual([(it["session"], it["reason"]) for it in manager.events("session_ended")],
                          [(session, "its host has rebooted")])
+        town.until("it is listed", lambda: town.report(manager.host, "services", "web")["instances"])
+        town.dui(manager.host, "expel", worker.id)
+        self.assertNotIn("web", town.dui(manager.host, "services"))
 
     def test_commands_take_a_new_token_and_a_leaked_one_is_revoked_by_its_secret(self):
         (manager, worker), town, file = self.begin(), self.town, self.stage.dir / "job.token"
