@@ -15,6 +15,8 @@ x-node: &node
   # Swarm publishes the address of a task only after its first successful check.
   healthcheck:
     interval: 2s
+    # A new host first asks the managers for its keys.
+    retries: 10
   # With more than 60 s, Swarm would start the next task before the old one has stopped.
   stop_grace_period: 50s
 

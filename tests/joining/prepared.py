@@ -42,6 +42,7 @@ class Prepared(Story):
         managers.append(town.run(cy, *line))
         self.serve(*town.live)
         self.assertEqual(town.report(cy, "leader")["cluster_id"], cluster)
+        self.assertNotIn("keys_changed", managers[-1].logged(), "it has never used the first key")
         town.dui(ann, "put", "--consistent", "colour", "blue")
         town.dui(ann, "backup", backup)
         self.fails("belongs to cluster", ann, "restore", backup)

@@ -306,7 +306,7 @@ pub(crate) enum Command {
     /// file changes. So you can change the key of a running cluster in three steps. First, add the
     /// new key as the last line of every key file. Second, move the new key to the first line of
     /// every key file. Third, remove the old key from every key file. This command shows which step
-    /// is safe now.
+    /// is safe now. In a cluster of "dui init", "dui keys rotate" does all of this.
     Keys(KeysArgs),
     /// Gives names to the addresses of clusters.
     ///

@@ -30,6 +30,10 @@ impl Host {
         }
     }
 
+    pub(crate) fn is_waiting(&self) -> bool {
+        match *self {}
+    }
+
     pub(crate) async fn settle(self, _: &mut Config, _: &Location) -> Result<Settled, NotStarted> {
         match self {}
     }

@@ -73,18 +73,23 @@ async fn start(mut config: Config, bind: &mut Option<HostIp>) -> Result<Server, 
     if let Some(zone) = config.zone.clone() {
         config.node.tags.entry("zone".into()).or_insert(zone);
     }
-    let host = http::Host::find(&mut config).await?;
+    let mut host = http::Host::find(&mut config).await?;
     let (key_file, keys) = Rotation::<Keyring>::open(config.key_file.clone()).await?;
     let (managers_key_file, managers_keys) =
         Rotation::<ManagersKeys>::open(config.managers_key_file.clone()).await?;
     let location = locate(&config, keys.clone(), &managers_keys).await?;
     *bind = Some(location.bind());
+    let early = host
+        .take_if(|it| it.is_waiting())
+        .map(|it| it.settle(&mut config, &location));
+    let early = OptionFuture::from(early).await.transpose()?;
     let http = http::Opened::open(&config, location.bind()).await?;
     let catalog = catalog::Opened::open(&config).await?;
 
     let host = OptionFuture::from(host.map(|it| it.settle(&mut config, &location)))
         .await
-        .transpose()?;
+        .transpose()?
+        .or(early);
     let managers_keys = host
         .as_ref()
         .map_or(managers_keys, |it| it.managers_keys.clone());

@@ -179,6 +179,11 @@ impl HostFile {
             .is_some_and(|it| it.standing.host.is_prepared())
     }
 
+    /// Whether it also waits for others with the same secrets.
+    pub fn is_waiting(&self) -> bool {
+        self.is_prepared() && !self.is_listed && !self.restores
+    }
+
     /// How many new managers, with this one, found a cluster. With prepared secrets, that takes all
     /// that are `expected`: one that is missing may have a cluster already.
     ///

@@ -159,11 +159,13 @@ impl Join {
     }
 
     fn joined(&mut self, mut credentials: Credentials) -> Output {
+        // Only a manager with prepared secrets gets credentials that no leader has confirmed.
+        let is_listed = credentials.is_confirmed();
         let token_list = credentials.token_list.take().unwrap_or_default();
         let file = HostFile {
             managers: token_list.managers.clone(),
             credentials: Some(credentials),
-            is_listed: true,
+            is_listed,
             ..self.file.clone()
         };
         Output::Joined(file.into(), token_list)

@@ -247,8 +247,7 @@ impl Renewer {
             }
         }
         // A restore must not ask the cluster from which its backup came. That would admit it.
-        let joins =
-            self.file.is_prepared() && !self.file.restores && !bugs::has(Bug::KeepsFirstKey);
+        let joins = self.file.is_waiting() && !bugs::has(Bug::KeepsFirstKey);
         managers.retain(|it| self.file.is_listed || joins || *it == Manager::Own);
         self.told = facts.host.clone();
         self.rounds += 1;
@@ -339,7 +338,7 @@ impl Stored {
         Self {
             step: file.credentials.as_ref().map_or(0, |it| it.standing.step),
             is_listed: file.is_listed,
-            is_waiting: file.is_prepared() && !file.is_listed && !file.restores,
+            is_waiting: file.is_waiting(),
         }
     }
 }

@@ -13,8 +13,9 @@ use dui_node::core::{Key, Keyring};
 use dui_node::kv::roster::Host;
 use dui_trust::ca;
 use dui_trust::certificate::pem;
-use dui_trust::host::HostFile;
 use dui_trust::host::file::secrets_word;
+use dui_trust::host::join::Wish;
+use dui_trust::host::{HostFile, Join};
 use dui_trust::issuer::Issuer;
 use dui_trust::join_token::{JoinToken, Kind};
 use dui_trust::messages::Credentials;
@@ -24,11 +25,14 @@ use tokio::time::timeout;
 
 use super::home::CA_FILE;
 use super::host_file::{read_secrets, secrets_text};
+use super::managers::Managers;
 use crate::config::{Config, Way, has_file};
 use crate::files::access::create;
 
 const SECRETS_FILE: &str = "dui.secrets";
 const LINE_FILE: &str = "worker.join";
+/// Enough to pass two managers that are down.
+const CATCH_UP_MAX: Duration = Duration::from_millis(4_500);
 const LOOKUP_MAX: Duration = Duration::from_secs(3);
 
 /// Writes the secrets of a cluster, a line for its workers, and its CA. It replaces no file.
@@ -81,6 +85,28 @@ pub fn prepare(dir: &Path, config: &Config) -> Result<(), String> {
 /// How many managers there are, if `--join` has `named` so many. One name can stand for all.
 pub(super) fn expected(given: Option<u32>, named: usize) -> u32 {
     given.unwrap_or(named.clamp(3, 15) as u32)
+}
+
+/// Asks the other managers once for the present keys, before the node uses those of its file. An
+/// expelled host may have those, and with them this node would not hear its cluster.
+pub(super) async fn catch_up(file: HostFile) -> Option<HostFile> {
+    let wish = Wish {
+        invitation: [0; 20],
+        host: file.credentials.as_ref()?.standing.host.clone(),
+        may_rename: false,
+        cluster: None,
+        timeout: Duration::ZERO,
+    };
+    let (key, managers) = (
+        ca::public_key(&file.tls_key).ok()?,
+        Managers::new(file.pin.clone(), None),
+    );
+    let asking = super::join::run(
+        Join::new(now().mono, file, true, key, wish, 0),
+        managers,
+        None,
+    );
+    Some(timeout(CATCH_UP_MAX, asking).await.ok()?.ok()?.0)
 }
 
 /// Whether the names of the managers lead to enough others for a cluster without these `founders`.

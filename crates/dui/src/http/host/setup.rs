@@ -20,7 +20,9 @@ use dui_trust::join_token::{JoinToken, Kind};
 use dui_trust::messages::Credentials;
 use tokio::task::spawn_blocking;
 
-use super::founding::{expected, found, may_be_second, new_file, pin_of, random_keys, text};
+use super::founding::{
+    catch_up, expected, found, may_be_second, new_file, pin_of, random_keys, text,
+};
 use super::home::CA_FILE;
 use super::host_file;
 use super::managers::Managers;
@@ -34,6 +36,7 @@ pub(crate) struct Host {
     file: Option<HostFile>,
     /// The peers that the operator has named.
     peers: Vec<PeerPlace>,
+    is_waiting: bool,
 }
 
 /// A host that has its credentials.
@@ -119,12 +122,20 @@ impl Host {
             recall(&file.chosen, config);
             config.join.extend(peers_of(file));
         }
+        let is_prepared = matches!(config.http.way, Some(Way::Prepared(_)));
         Ok(Some(Self {
+            is_waiting: file.as_ref().map_or(is_prepared, HostFile::is_waiting),
             dir,
             reserved,
             file,
             peers,
         }))
+    }
+
+    /// Whether this manager has prepared secrets, and is in no roster yet. It must settle before its
+    /// ports are open, or two such managers would wait for each other's answer.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.is_waiting
     }
 
     /// Gets credentials if the host has none, stores them, and sets the keys and the names.
@@ -156,10 +167,16 @@ impl Host {
             let reserved = self.reserved.clone();
             apart(move || reserved.renew_id().map_err(text)).await?;
         }
-        let credentials = file.credentials.clone().unwrap_or_default();
         file.chosen = chosen(config);
         self.remember(&mut file, config);
         self.store(&file).await?;
+        if self.is_waiting
+            && let Some(current) = catch_up(file.clone()).await
+        {
+            file = current;
+            self.store(&file).await?;
+        }
+        let credentials = file.credentials.clone().unwrap_or_default();
 
         if config.chosen.contains("cluster") && config.node.cluster.as_str() != credentials.cluster
         {
