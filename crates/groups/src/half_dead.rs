@@ -75,6 +75,7 @@ mod tests {
     use crate::link_tests::{MS, with_leader};
     use crate::trial::{Mistake, found, simulate};
     use crate::world::{FOUNDERS, Trouble};
+    use dui_raft::group::Group;
 
     #[test]
     fn writes_resume_beside_a_half_dead_leader_unless_it_is_stubborn() {
@@ -87,6 +88,52 @@ mod tests {
         (0..30).for_each(|seed| assert_eq!(play(seed, None), Ok(()), "{seed}"));
         let stubborn = Some(Mistake::Copy("", CopyBug::StubbornLeader));
         assert!((0..30).any(|seed| play(seed, stubborn).is_err_and(|it| it.rule == "majority")));
+    }
+
+    /// Whether writes resume after the leader's links have become narrow, so many records have got
+    /// stuck, and `then` has happened.
+    fn resumes(
+        bug: Option<CopyBug>,
+        stuck: usize,
+        then: impl AsyncFnOnce(&Group, &[NodeId]),
+    ) -> bool {
+        with_leader(2 * MS, bug, async |world, leader| {
+            let others = Vec::from_iter(FOUNDERS.into_iter().filter(|it| *it != leader.id));
+            world
+                .trouble()
+                .narrow
+                .extend(others.iter().map(|it| (leader.id, *it)));
+            for bytes in [2_000].into_iter().chain([1; 20]).take(stuck) {
+                _ = timeout(10 * MS, leader.write(ballast(bytes))).await;
+            }
+            then(&leader.group, &others).await;
+            timeout(RESUME_MAX, write(&world)).await.is_ok()
+        })
+    }
+
+    #[test]
+    fn a_narrow_leader_that_is_elected_again_gives_way() {
+        let again = async |group: &Group, others: &[NodeId]| {
+            _ = group.hand_over(others[0]).await;
+            sleep(1_000 * MS).await;
+        };
+        assert!((1..20).all(|stuck| resumes(None, stuck, again)));
+        assert!(!(1..20).all(|stuck| resumes(Some(CopyBug::ProbingLeader), stuck, again)));
+    }
+
+    #[test]
+    fn a_leader_that_finds_its_links_narrow_hands_over_unless_a_record_is_stuck() {
+        for stuck in [0, 1] {
+            assert!(resumes(None, stuck, async |group, others| {
+                let term = group.watch_status().status().term;
+                group.leave_narrow_links(others).await;
+                let status = group.watch_status().status();
+                assert_eq!(
+                    (status.leads, status.term),
+                    (stuck == 1, term + 1 - stuck as u64)
+                );
+            }));
+        }
     }
 
     /// The elections within 45 s of a fault and a write of this size.

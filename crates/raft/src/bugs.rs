@@ -60,6 +60,8 @@ pub enum CopyBug {
     StubbornLeader,
     /// A leader gives way although no other one would do better.
     NervousLeader,
+    /// A leader takes the refusals of its probes for progress.
+    ProbingLeader,
 }
 
 impl CopyBug {

@@ -163,12 +163,12 @@ pub(crate) async fn ring(node: Handle, rpc: RpcClient) {
 /// Tests the links to the voters while this node leads. Never returns.
 pub(crate) async fn test_own_links(node: Handle, me: NodeId) {
     loop {
-        sleep(TEST_EVERY).await;
         node.managers.replica.leader(Some(me)).await;
         let narrow = node.narrow_voters().await;
         if let Some(group) = node.managers.group() {
             group.leave_narrow_links(&narrow).await;
         }
+        sleep(TEST_EVERY).await;
     }
 }
 

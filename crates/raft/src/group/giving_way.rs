@@ -52,9 +52,19 @@ impl Group {
         let status = self.watch_status().status();
         let rests = lock(&self.handicap).rests();
         let is_narrow = status.leads && !status.can_decide(|id| !narrow.contains(&id));
-        if !is_narrow {
-            lock(&self.handicap).wide_at = Some(Instant::now());
-        } else if !rests {
+        let vouched = if is_narrow { Duration::ZERO } else { WIDE_FOR };
+        lock(&self.handicap).wide_until = Some(Instant::now() + vouched);
+        if !is_narrow || rests {
+            return;
+        }
+        // No follower can take over while a record is stuck, and this manager would be elected again.
+        let mut watch = self.watch_status();
+        let flowing =
+            async { while watch.status().committed < status.last && watch.changed().await {} };
+        if timeout(self.network.append_timeout(), flowing)
+            .await
+            .is_ok()
+        {
             lock(&self.handicap).gave_way = Some(Instant::now());
             self.step_aside("the links of this manager drop large packets")
                 .await;
@@ -87,8 +97,8 @@ impl Group {
             let halves = if is_alone || has_tried { 6 } else { 3 };
             let mut patience = self.network.append_timeout() * halves / 2;
             let is_wide = lock(&self.handicap)
-                .wide_at
-                .is_none_or(|at| at.elapsed() < WIDE_FOR);
+                .wide_until
+                .is_none_or(|at| Instant::now() < at);
             if is_wide && self.reports().iter().any(|it| it.1.is_starved.is_none()) {
                 // An older manager does not say that it waits for its disk.
                 patience = patience.max(SYNCING_MAX);

@@ -11,8 +11,8 @@ const REST: Duration = Duration::from_secs(600);
 pub(super) struct Handicap {
     pub(super) starved_since: Option<Instant>,
     pub(super) gave_way: Option<Instant>,
-    /// When a test last found that its links carry large packets.
-    pub(super) wide_at: Option<Instant>,
+    /// Until when a test vouches that its links carry large packets.
+    pub(super) wide_until: Option<Instant>,
 }
 
 impl Handicap {

@@ -20,6 +20,7 @@ use super::fragments::Cutter;
 use super::link::{Link, RpcResult, unreachable};
 use super::window::Window;
 use crate::bugs::CopyBug;
+use crate::rpc::AppendEntriesResponse;
 use crate::rpc::Response;
 use crate::transport::Unreached;
 
@@ -178,7 +179,6 @@ impl<'a> Transfer<'a> {
             }
         };
         self.progressed = Instant::now();
-        peers.handle_confirmed(to, self.progressed);
         self.bytes -= flight.bytes;
         self.answered.fetch_sub(flight.bytes, Ordering::Relaxed);
         let reply = self.link.hear(&bytes);
@@ -190,6 +190,14 @@ impl<'a> Transfer<'a> {
         }
         if !reply.is_incomplete {
             self.response = Some(Response::decode(&bytes).map_err(unreachable)?);
+        }
+        // Each new attempt can begin with a small probe, and then fail with the same large record.
+        let is_conflict = matches!(
+            self.response,
+            Some(Response::Append(AppendEntriesResponse::Conflict))
+        );
+        if !is_conflict || CopyBug::ProbingLeader.is_made() {
+            peers.handle_confirmed(to, self.progressed);
         }
         if !flight.ends_call {
             return Ok(None);
