@@ -116,7 +116,7 @@ WRONG = [
     "backup --secrets dui.secrets", "members --user ann --password-file missing.password",
     "lock weekly --cooldown 1h", "lock weekly --cooldown 1 -- true", "watch --initial",
     "watch --consistent jobs/ --initial --rev 1", "watch --service web --no-follow", "doctor --context missing",
-    "top --addr 127.0.0.1:1",
+    "top --addr 127.0.0.1:1", "ui --addr 127.0.0.1:1", "keys rotate", "init --prepare secrets",
 ]
 # These work only once, and end the part of cy, whose port is the third from 7777 on.
 ONCE = ["compact 2", "tls self-signed --name dui.example", "leave --wait --addr 127.0.0.1:7779", "forget cy"]
