@@ -96,8 +96,11 @@ class Proxies(Story):
 
     def test_the_node_logs_a_proxy_without_tls_and_then_its_old_tls(self) -> None:
         node = Enrolled(self.stage).first
+        # From a loopback address, plain HTTP is allowed.
+        net.sh("ip", "address", "add", "10.77.9.9/32", "dev", "lo")
+        self.addCleanup(net.sh, "ip", "address", "delete", "10.77.9.9/32", "dev", "lo")
         for scheme, status in ("http", 400), ("https", 502):
-            proxy = Nginx(self.stage, plain(node, "proxy_ssl_protocols TLSv1.2;", scheme), "http")
+            proxy = Nginx(self.stage, plain(node, "proxy_bind 10.77.9.9; proxy_ssl_protocols TLSv1.2;", scheme), "http")
             self.assertEqual(nodes.ask(proxy.address, "GET", "/dui/ui/")[0], status)
 
         def is_logged() -> bool:
