@@ -234,6 +234,8 @@ type call struct {
 	repeatable bool
 	// Whether the client must never repeat the request, even if its method is idempotent.
 	never bool
+	// If set, the answer has no limit of size or time, but may pause only for this long.
+	pauseMax time.Duration
 }
 
 func (r call) isRepeatable() bool {
@@ -276,9 +278,14 @@ func once[T any](ctx context.Context, c *Client, request call, address string, t
 }
 
 func onceWith[T any](ctx context.Context, c *Client, token string, request call, address string, timeout time.Duration) (T, error) {
+	var answer T
+	if raw, is := any(&answer).(*[]byte); is && request.pauseMax > 0 {
+		var err error
+		*raw, err = c.download(ctx, token, request, address, timeout)
+		return answer, err
+	}
 	within, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var answer T
 	response, err := c.sendWith(within, token, request, address, timeout)
 	if err != nil {
 		return answer, err

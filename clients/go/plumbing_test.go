@@ -416,3 +416,30 @@ func TestATokenOnlyReadsSomeThingsAndTheClusterKeyChanges(t *testing.T) {
 	prints(t, "[*] [] []", rights.ReadServices, rights.ReadShared, rights.WriteShared)
 	prints(t, "true", must(admin.RotateKey(ctx)).StepsLeft > 0)
 }
+
+func TestABackupHasAnySizeButMustNotStallOrBreak(t *testing.T) {
+	const size = answerBytesMax + 1
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/v1/backup" {
+			w.Write(make([]byte, size))
+			return
+		}
+		w.(http.Flusher).Flush()
+		if r.URL.Path == "/stalls" {
+			<-r.Context().Done()
+		}
+		panic(http.ErrAbortHandler)
+	}))
+	defer node.Close()
+	ctx, client := context.Background(), clientAt(t, node.URL)
+	if got := len(must(client.Backup(ctx))); got != size {
+		t.Fatal(got)
+	}
+	for path, pause := range map[string]time.Duration{"/stalls": time.Millisecond, "/breaks": time.Minute} {
+		_, err := client.download(ctx, "", call{method: http.MethodGet, path: path, pauseMax: pause}, node.URL, time.Minute)
+		var failed *Error
+		if !errors.As(err, &failed) || (failed.Kind == Timeout) != (path == "/stalls") {
+			t.Fatal(path, err)
+		}
+	}
+}

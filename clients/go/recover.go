@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"time"
 )
 
 // RecoveredCluster is a new cluster that one manager has created alone, from the state
@@ -69,14 +70,14 @@ func recoverBy[T any](ctx context.Context, c *Client, query url.Values) (T, erro
 }
 
 // Backup returns a backup of the managers' state and of the shared entries, for Restore.
-// Any node can make it. A majority of the managers confirms that it is up to date. If it
-// has more than 64 MiB, use the command "dui backup".
+// Any node can make it. A majority of the managers confirms that it is up to date. It can
+// have any size that fits into memory. It must begin within 20 s, and never pause for 60 s.
 func (c *Client) Backup(ctx context.Context) ([]byte, error) {
-	return do[[]byte](ctx, c, call{method: http.MethodGet, path: "/v1/backup"}, operateTimeout)
+	return do[[]byte](ctx, c, call{method: http.MethodGet, path: "/v1/backup", pauseMax: time.Minute}, operateTimeout)
 }
 
 // Restore makes the node create a cluster alone, from a backup. The node must be a
-// manager that belongs to no cluster.
+// manager that belongs to no cluster. It gets 20 s, and 1 s for each MiB.
 func (c *Client) Restore(ctx context.Context, backup []byte) (RecoveredCluster, error) {
 	request := call{
 		method:      http.MethodPut,
@@ -85,5 +86,5 @@ func (c *Client) Restore(ctx context.Context, backup []byte) (RecoveredCluster, 
 		body:        backup,
 		never:       true,
 	}
-	return do[RecoveredCluster](ctx, c, request, operateTimeout)
+	return do[RecoveredCluster](ctx, c, request, operateTimeout+time.Duration(len(backup)>>20)*time.Second)
 }

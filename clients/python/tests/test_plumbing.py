@@ -352,3 +352,9 @@ def test_all_work_goes_on_with_another_token(kind: Any, protected: Any, from_env
 
     served(admin.services)
     asyncio.run(story())
+
+
+def test_a_backup_can_be_larger_than_any_other_answer(connect: Callable[..., Any]) -> None:
+    size = 65 * 2**20
+    with Impostor(body=bytes(size)) as node:
+        assert len(connect(node.address).backup()) == size

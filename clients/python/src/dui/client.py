@@ -734,17 +734,18 @@ class Api(Access, Browsing, Monitoring):
         """A backup of the managers' state and of the shared entries, for `restore`.
 
         Any node can make it. A majority of the managers confirms that it is up to date.
-        If it has more than 64 MiB, use the command `dui backup`.
+        It can have any size that fits into memory. It must begin within 20 s, and never pause for 60 s.
         """
-        return await self._exchange.ask(Call("GET", "/v1/backup", OPERATE_S_MAX, True), Body.whole)
+        return await self._exchange.ask(Call("GET", "/v1/backup", OPERATE_S_MAX, True), Body.download)
 
     @both
     async def restore(self, backup: bytes) -> RecoveredCluster:
         """Makes the node create a cluster alone, from a backup.
 
-        The node must be a manager that belongs to no cluster.
+        The node must be a manager that belongs to no cluster. It gets 20 s, and 1 s for each MiB.
         """
-        return await self._ask(RecoveredCluster, Call("PUT", "/v1/restore", OPERATE_S_MAX, False, backup, OCTETS))
+        timeout = OPERATE_S_MAX + len(backup) // 2**20
+        return await self._ask(RecoveredCluster, Call("PUT", "/v1/restore", timeout, False, backup, OCTETS))
 
     @both
     async def probe(self, probe: Literal["live", "started", "ready"] = "ready") -> None:

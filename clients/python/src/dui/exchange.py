@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import json
 import os
 import socket
@@ -26,6 +27,8 @@ CONNECT_S_MAX = 5.0
 # Maximum size of an answer. It is enough for 1,024 events of 8 KiB if JSON has to escape each
 # byte.
 ANSWER_BYTES_MAX = 64 * 1024 * 1024
+# Longest wait for the next bytes of a download.
+PIECE_S_MAX = 60.0
 # How long after its first try a change can be repeated. The managers remember ids for ten
 # minutes.
 REPEAT_S_MAX = 300.0
@@ -152,6 +155,17 @@ class Body:
         finally:
             await self.close()
         return b"".join(parts)
+
+    async def download(self) -> bytes:
+        """All bytes, however many they are, for as long as they keep arriving."""
+        self.wait_for_each(PIECE_S_MAX)
+        parts = io.BytesIO()
+        try:
+            while chunk := await self.next():
+                parts.write(chunk)
+        finally:
+            await self.close()
+        return parts.getvalue()
 
     async def json(self, kind: type[T]) -> T:
         """The whole answer, converted from JSON to this type."""
