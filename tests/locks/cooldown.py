@@ -102,6 +102,15 @@ def judge(show: verdict.Show, starts: list[Start], faults: Faults) -> None:
         show.say(f"     {count} starts ended with exit code {code}: {errors}")
 
 
+def judge_records(show: verdict.Show, town: joined.Joined, starts: list[Start]) -> None:
+    host = town.settle().host
+    quiet = [it.name for it in starts if it.ran and not it.errors]
+    wrong = [name for name in quiet
+             if [run["exit_code"] for run in town.report(host, "locks", name).get("runs", [])] != [0]]
+    show.must(len(quiet) >= RAN_MIN and not wrong,
+              f"{len(quiet)} runs ended without a warning, {len(wrong)} with a wrong record" + lab.listed(wrong))
+
+
 def main(show: verdict.Show) -> None:
     *hosts, laptop = net.hosts(show, 4)
     town = joined.Joined(show, laptop)
@@ -115,11 +124,14 @@ def main(show: verdict.Show) -> None:
         while not all(job.done() for job in jobs):
             faults.move()
             faults.kill()
-    judge(show, [job.result() for job in jobs], faults)
+    starts = [job.result() for job in jobs]
+    judge(show, starts, faults)
+    judge_records(show, town, starts)
 
 
 if __name__ == "__main__":
     verdict.run("cooldown", main, limits=[
         f"none of {NAMES} jobs runs twice, while leaders are moved and killed",
         f"at least {RAN_MIN} run; for each other one, a host reports a failure",
+        "each run is recorded once, or its host prints a warning",
     ])

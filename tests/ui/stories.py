@@ -127,7 +127,7 @@ class Views(Story):
         for view, command in {"members": "dui run", "services": "dui service run", "entries/consistent": "dui put",
                               "entries/shared": "dui put", "locks": "dui lock", "locks/elections": "dui elect",
                               "locks/leases": "dui lease", "events/published": "dui event",
-                              "access": "dui token create"}.items():
+                              "locks/jobs": "--cooldown", "access": "dui token create"}.items():
             shows(tab.open(scene.first, view), command, ".empty .command")
 
     def test_the_root_leads_to_the_page_whose_files_are_those_of_the_sources(self):
@@ -496,6 +496,25 @@ class Access(Story):
     def dui(self, *words):
         """Runs a command with the contexts of a laptop."""
         return net.sh("env", f"XDG_CONFIG_HOME={self.stage.dir}/laptop", self.stage.binary, *words)
+
+    def test_a_limited_reader_sees_the_runs_of_its_jobs_as_text(self):
+        node, name = self.scene.first, f"jobs/{MARKUP}"
+        lock = ["lock", "--addr", f"https://{node.client}", "--ca-file", self.stage.dir / "manager/ca.pem",
+                "--token-file", self.stage.dir / "manager/local.token", "--cooldown", "0s"]
+        page = self.visit(node, self.scene.create("tokens", name="reader", role="read", prefixes=["jobs/"]))
+        for job in "hidden", name:
+            self.dui(*lock, job, "--", "true")
+        node.put("/v1/consistent/jobs/other.runs", b'{"runs": [null]}')
+        running = self.stage.spawn([self.stage.binary, *lock, name, "--", "sleep", 600])
+        page.get_by_role("link", name="Locks").click()
+        page.get_by_role("link", name="Jobs").click()
+        for text in name, "exit code 0", "running", "no record of runs":
+            shows(page, text)
+        running.signal(signal.SIGKILL)
+        node.answer("DELETE", f"/v1/leases/{node.get('/v1/locks')['locks'][0]['holders'][0]['lease']}")
+        shows(page, "lost")
+        expect(page.locator("main")).not_to_contain_text("hidden")
+        expect(page.locator("main img, main b")).to_have_count(0)
 
     def test_a_host_joins_with_a_copied_line_and_its_invitation_is_revoked_after_a_question(self):
         scene, page = self.scene, self.visit(self.scene.first, self.scene.token)

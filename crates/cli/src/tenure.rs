@@ -41,6 +41,30 @@ pub(crate) struct Task<'a> {
     pub(crate) ttl: Duration,
 }
 
+/// How a command has ended.
+pub(crate) enum End {
+    /// If a signal killed the command, the code is that of a shell: 128 plus the signal number.
+    Exited(u8),
+    Late(Duration),
+    Lost,
+}
+
+impl End {
+    /// The result of the process that holds the lock `name`.
+    pub(crate) fn code(self, name: &str) -> Result<u8, Failure> {
+        Err(Failure::failed(match self {
+            Self::Exited(code) => return Ok(code),
+            Self::Late(time) => {
+                format!("the command was ended, since it took longer than {time:?} (--timeout)")
+            }
+            Self::Lost => format!(
+                "the command was ended, since no node has renewed the lock '{name}' in time: \
+                 another client may have it now"
+            ),
+        }))
+    }
+}
+
 /// Why a command must end.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Why {
@@ -51,15 +75,18 @@ enum Why {
 }
 
 impl Task<'_> {
-    /// Runs the command, and returns its exit code. If a signal killed the command,
-    /// returns the code that a shell would return: 128 plus the signal number.
-    pub(crate) async fn run(self, lock: &Lock, signals: &mut Signals) -> Result<u8, Failure> {
+    /// Runs the command to its end.
+    pub(crate) async fn run(self, lock: &Lock, signals: &mut Signals) -> Result<End, Failure> {
+        // The writes before a command can be slow, and this process may have been paused.
+        if lock.certain_for() <= self.ttl / KILL {
+            return Ok(End::Lost);
+        }
         let guard =
             Guard::start(self.command, self.heritage, lock, self.ttl / GUARD).map_err(failed)?;
         let passing = signals.pass_on(guard.id());
         tokio::select! {
             biased;
-            code = self.watch(guard, lock, signals) => code,
+            end = self.watch(guard, lock, signals) => end,
             never = passing => match never {},
         }
     }
@@ -69,7 +96,7 @@ impl Task<'_> {
         mut guard: Guard<'_>,
         lock: &Lock,
         signals: &mut Signals,
-    ) -> Result<u8, Failure> {
+    ) -> Result<End, Failure> {
         let late = async {
             match self.time_max {
                 Some(time) => {
@@ -85,7 +112,7 @@ impl Task<'_> {
             // return the command's exit code.
             biased;
             () = lock.nearly_lost(self.ttl / TERM) => Why::Lost,
-            ended = guard.wait() => return ended.map_err(failed),
+            ended = guard.wait() => return ended.map(End::Exited).map_err(failed),
             () = signals.leave() => Why::Stopped,
             why = late => why,
         };
@@ -100,22 +127,16 @@ impl Task<'_> {
         };
         tokio::select! {
             ended = guard.wait() => if why == Why::Stopped {
-                return ended.map_err(failed);
+                return ended.map(End::Exited).map_err(failed);
             },
             () = killed => {}
             () = lock.nearly_lost(self.ttl / KILL) => {}
         }
         guard.kill().await.map_err(failed)?;
-        let name = lock.name();
-        Err(Failure::failed(match why {
-            Why::Late(time) => {
-                format!("the command was ended, since it took longer than {time:?} (--timeout)")
-            }
-            Why::Stopped | Why::Lost => format!(
-                "the command was ended, since no node has renewed the lock '{name}' in time: \
-                 another client may have it now"
-            ),
-        }))
+        Ok(match why {
+            Why::Late(time) => End::Late(time),
+            Why::Stopped | Why::Lost => End::Lost,
+        })
     }
 }
 

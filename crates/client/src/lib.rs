@@ -57,6 +57,8 @@ mod relay;
 mod request_id;
 mod retry;
 mod rights;
+#[doc(hidden)]
+pub mod runs;
 mod services;
 mod services_follow;
 mod shared;

@@ -155,6 +155,7 @@ pub(super) async fn page(app: &App) -> Result<String, Refusal> {
         process: metrics::Process::read(),
         etcd: metrics::EtcdFacts::of(handle, app.handled()).await,
         backups: app.backups(),
+        jobs: metrics::Jobs::of(handle).await,
         gauges: app.handle().gauges(),
         instances: app
             .services()

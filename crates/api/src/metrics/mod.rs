@@ -7,6 +7,7 @@ mod deprecated;
 mod etcd;
 mod gauges;
 mod instances;
+mod jobs;
 mod page;
 mod process;
 
@@ -20,6 +21,7 @@ use dui_node::{Budget, GroupInfo, LeaderState, LeaderStatus};
 use crate::backups::Backups;
 pub(crate) use etcd::EtcdFacts;
 pub(crate) use instances::Instances;
+pub(crate) use jobs::Jobs;
 pub(crate) use page::CONTENT_TYPE;
 use page::Page;
 pub(crate) use process::Process;
@@ -67,6 +69,7 @@ pub(crate) struct Scraped {
     /// `None` unless this node makes scheduled backups.
     pub(crate) backups: Option<Backups>,
     pub(crate) instances: Instances,
+    pub(crate) jobs: Jobs,
 }
 
 /// Renders all metrics in Prometheus' text format.
@@ -95,6 +98,7 @@ pub(crate) fn text(scraped: &Scraped) -> String {
     page.gauges(scraped.gauges);
     page.shared(&scraped.shared);
     page.instances(&scraped.instances);
+    page.jobs(&scraped.jobs);
     let help = "Calls from this node to managers.";
     page.one("dui_calls_total", "counter", help, scraped.calls);
     let help = "Linearizable reads that this node has answered as a follower.";

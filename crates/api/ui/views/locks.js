@@ -8,6 +8,7 @@ import {
 } from "../lib/parts.js";
 import {here, link} from "../lib/route.js";
 import {summary} from "../lib/value.js";
+import {jobs} from "./jobs.js";
 
 const QUEUES = {
   locks: {
@@ -22,13 +23,14 @@ const QUEUES = {
 
 /** @param {Route} at */
 export function locks({tab, query: {id, q = ""}}) {
-  const shown = tab === "elections" || tab === "leases" ? tab : "locks";
-  const titles = {locks: "Locks", elections: "Elections", leases: "Leases"};
+  const shown = tab === "jobs" || tab === "elections" || tab === "leases" ? tab : "locks";
+  const titles = {locks: "Locks", jobs: "Jobs", elections: "Elections", leases: "Leases"};
   return [
     heading(titles[shown],
       tabs(Object.entries(titles).map(([name, title]) => [title, link(`locks/${name}`), name === shown])),
       filter(shown === "leases" ? "Filter by id" : "Filter by name")),
-    shown === "leases" ? split(card(null, null, leases(id, q)), id && lease(id)) : queues(shown, q),
+    shown === "jobs" ? jobs(q)
+      : shown === "leases" ? split(card(null, null, leases(id, q)), id && lease(id)) : queues(shown, q),
   ];
 }
 

@@ -16,11 +16,13 @@ pub(crate) struct LockArgs {
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub(crate) name: String,
     /// How many processes can have the lock at the same time. Pass the same number to every process
-    /// that uses this lock.
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = number::<u32, 1, 100>)]
-    pub(crate) slots: u32,
+    /// that uses this lock. With this flag, each holder gets its own number from 0 to N-1 in the
+    /// variable DUI_SLOT [default: 1].
+    #[arg(long, value_name = "N", value_parser = number::<u32, 1, 100>)]
+    pub(crate) slots: Option<u32>,
     /// Skips the command, quietly and with exit code 0, if a run with --cooldown and this name began
     /// within this time on the cluster's clock. A failed run counts too. Pass the same time everywhere.
+    /// "dui locks NAME" shows the last runs.
     #[arg(long, value_name = "DURATION", requires = "command", value_parser = duration)]
     pub(crate) cooldown: Option<Duration>,
     #[command(flatten)]
@@ -81,7 +83,8 @@ pub(crate) struct HoldArgs {
 pub(crate) struct LocksArgs {
     #[command(flatten)]
     pub(crate) ask: Ask,
-    /// Shows only the lock or election with this name.
+    /// Shows only the lock or election with this name. For a lock, also shows the last runs under
+    /// --cooldown.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub(crate) name: Option<String>,
     #[command(flatten)]

@@ -3,14 +3,18 @@
 
 use std::fs::read_to_string;
 use std::future::pending;
+use std::io::{self, Write};
 use std::time::Duration;
 
 use dui_client::{Code, HeldLock, Lock, LockOptions};
+use serde::Serialize;
 use tokio::time::timeout;
 
 use super::client::reach;
 use super::cooldown::Cooldown;
 use super::heritage::Heritage;
+use super::runs::Recording;
+use super::slot;
 use crate::args::{ElectArgs, HoldArgs, LockArgs};
 use crate::failure::Failure;
 use crate::guard;
@@ -27,6 +31,17 @@ const RELEASE_MAX: Duration = Duration::from_secs(2);
 const BEGIN_MAX: Duration = Duration::from_secs(5);
 /// The minimum TTL of a lease. The managers raise a shorter TTL to this value.
 const TTL_MIN: Duration = Duration::from_secs(2);
+/// The delay before a holder repeats a request.
+pub(super) const PAUSE: Duration = Duration::from_millis(100);
+
+/// What a holder without a command prints.
+#[derive(Serialize)]
+struct Holding {
+    #[serde(flatten)]
+    held: HeldLock,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    slot: Option<u32>,
+}
 
 /// Waits for a lock, and then runs the command. Returns the exit code of the
 /// command.
@@ -41,8 +56,9 @@ pub(crate) async fn lock(args: LockArgs) -> Result<u8, Failure> {
     check_command(&hold)?;
     let mut signals = signals(&hold)?;
     let (client, target) = reach(&hold.ask, true).await?;
-    let heritage = Heritage::of(target, &client).await;
-    let options = options(&hold).slots(args.slots).who(value(&hold));
+    let mut heritage = Heritage::of(target, &client).await;
+    let who = value(&hold);
+    let options = options(&hold).slots(args.slots.unwrap_or(1)).who(&*who);
     let cooldown = args
         .cooldown
         .map(|time| Cooldown::new(&client, &name, time));
@@ -75,10 +91,27 @@ pub(crate) async fn lock(args: LockArgs) -> Result<u8, Failure> {
         Err(error) => return Err(error.into()),
     };
     let run = async {
-        match &cooldown {
-            Some(it) if !it.begin(&lock, value(&hold)).await? => Ok(0),
-            _ => meanwhile(&lock, &hold, &heritage, &mut signals).await,
+        // The mark comes first: the job needs it, so nothing else may take its room in a quota.
+        if let Some(cooldown) = &cooldown
+            && !cooldown.begin(&lock, who.clone()).await?
+        {
+            return Ok(0);
         }
+        let mut slot = None;
+        if let Some(slots) = args.slots {
+            slot = tokio::select! {
+                slot = slot::take(&client, &lock, slots, &who) => slot?,
+                () = signals.leave() => return Err(stopped(&name)),
+            };
+            heritage.set_slot(slot);
+        }
+        let Some(time) = args.cooldown else {
+            return meanwhile(&lock, slot, &hold, &heritage, &mut signals).await;
+        };
+        let recording = Recording::begin(&client, &lock, time).await;
+        let end = task(&hold, &heritage).run(&lock, &mut signals).await;
+        recording.end(&end).await;
+        end?.code(&name)
     };
     let done = run.await;
     let _ = timeout(RELEASE_MAX, lock.release()).await;
@@ -96,7 +129,7 @@ pub(crate) async fn elect(args: ElectArgs) -> Result<u8, Failure> {
     let (options, value) = (options(&hold), value(&hold));
     let leadership = client.campaign_until(&name, value, &options, signals.leave());
     let leadership = leadership.await?.map_err(|()| stopped(&name))?;
-    let done = meanwhile(&leadership, &hold, &heritage, &mut signals).await;
+    let done = meanwhile(&leadership, None, &hold, &heritage, &mut signals).await;
     let _ = timeout(RELEASE_MAX, leadership.resign()).await;
     done
 }
@@ -126,18 +159,14 @@ fn check_command(args: &HoldArgs) -> Result<(), Failure> {
 /// of the lock, and keeps the lock until this process is stopped.
 async fn meanwhile(
     lock: &Lock,
+    slot: Option<u32>,
     args: &HoldArgs,
     heritage: &Heritage,
     signals: &mut Signals,
 ) -> Result<u8, Failure> {
     if !args.command.is_empty() {
-        let task = Task {
-            command: &args.command,
-            heritage,
-            time_max: args.timeout,
-            ttl: args.ttl.max(TTL_MIN),
-        };
-        return task.run(lock, signals).await;
+        let end = task(args, heritage).run(lock, signals).await?;
+        return end.code(lock.name());
     }
     let held = HeldLock {
         name: lock.name().into(),
@@ -145,14 +174,26 @@ async fn meanwhile(
         token: lock.token(),
         lease: lock.lease().into(),
     };
-    let text = || Text::line(format!("{}  token {}", held.name, held.token));
-    Screen::stdout().answer(args.json, &held, text)?;
+    let mut text = Text::line(format!("{}  token {}", held.name, held.token));
+    if let Some(slot) = slot {
+        text.push(Text::line(format!("{}  slot {slot}", held.name)));
+    }
+    Screen::stdout().answer(args.json, &Holding { held, slot }, || text)?;
     tokio::select! {
         () = signals.leave() => Ok(0),
         () = lock.lost() => Err(Failure::failed(format!(
             "no node has renewed the lock '{}' in time: another client may have it now",
             lock.name()
         ))),
+    }
+}
+
+fn task<'a>(args: &'a HoldArgs, heritage: &'a Heritage) -> Task<'a> {
+    Task {
+        command: &args.command,
+        heritage,
+        time_max: args.timeout,
+        ttl: args.ttl.max(TTL_MIN),
     }
 }
 
@@ -166,10 +207,17 @@ fn options(args: &HoldArgs) -> LockOptions {
 
 fn value(args: &HoldArgs) -> String {
     let given = args.value.clone();
-    given.unwrap_or_else(|| {
-        let host = read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-        format!("{}:{}", host.trim(), std::process::id())
-    })
+    given.unwrap_or_else(|| format!("{}:{}", host(), std::process::id()))
+}
+
+pub(super) fn host() -> String {
+    let host = read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    host.trim().into()
+}
+
+pub(super) fn warn(what: &str) {
+    let text = Text::line(format!("dui: warning: {what}"));
+    let _ = io::stderr().write_all(text.as_str().as_bytes());
 }
 
 fn stopped(name: &str) -> Failure {

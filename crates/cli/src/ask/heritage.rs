@@ -64,6 +64,12 @@ impl Heritage {
         Self(variables)
     }
 
+    /// Without a number, the command must not see that of an outer lock.
+    pub(super) fn set_slot(&mut self, slot: Option<u32>) {
+        let slot = slot.map(|it| it.to_string().into());
+        self.0.push(("DUI_SLOT", slot));
+    }
+
     pub(crate) fn pass_to(&self, command: &mut Command) {
         for (name, value) in &self.0 {
             match value {

@@ -1,9 +1,12 @@
 //! Locks: `dui locks` and `dui elections` show the holder of each lock or the leader of each
-//! election, and the waiting processes.
+//! election, and the waiting processes. `dui locks NAME` adds the last runs of that job.
 
-use dui_client::{ElectionList, LockList, LockPlace, LockQueue};
+use dui_client::runs::{Runs, State};
+use dui_client::{ElectionList, LockPlace, LockQueue, rfc3339};
+use serde::Serialize;
 
 use super::client::client;
+use super::runs::locks_and_runs;
 use super::value::shown;
 use crate::args::LocksArgs;
 use crate::failure::Failure;
@@ -12,13 +15,30 @@ use crate::table::{Cell, Layout, Table};
 use crate::text::{Paint, Text};
 use crate::time::Clock;
 
+#[derive(Serialize)]
+struct Listing {
+    locks: Vec<LockQueue>,
+    #[serde(flatten)]
+    runs: Option<Runs>,
+}
+
 /// Lists locks.
 pub(crate) async fn locks(args: LocksArgs) -> Result<(), Failure> {
-    let locks = wanted(client(&args.ask)?.locks().await?, &args);
-    let (screen, list) = (Screen::stdout(), LockList { locks });
+    let client = client(&args.ask)?;
+    let (locks, runs) = match &args.name {
+        Some(name) => locks_and_runs(&client, name).await?,
+        None => (client.locks().await?, None),
+    };
+    let locks = wanted(locks, &args);
+    let (screen, list) = (Screen::stdout(), Listing { locks, runs });
     let (clock, layout) = (args.times.clock(), screen.layout());
     screen.answer(args.json, &list, || {
-        table(&list.locks, "has it", clock, layout)
+        let mut text = table(&list.locks, "has it", clock.clone(), layout);
+        if let Some(runs) = &list.runs {
+            text.push(Text::line(""));
+            text.push(table_of_runs(runs, &clock, layout));
+        }
+        text
     })
 }
 
@@ -57,6 +77,41 @@ fn table(queues: &[LockQueue], holds: &str, clock: Clock, layout: Layout) -> Tex
         }
     }
     text
+}
+
+fn table_of_runs(runs: &Runs, clock: &Clock, layout: Layout) -> Text {
+    let mut table = Table::new(&["START", "HOST", "DURATION", "RESULT"]);
+    for run in &runs.runs {
+        let result = match (run.state, run.exit_code) {
+            (_, Some(0)) => Cell::painted("exit code 0", Paint::Good),
+            (_, Some(code)) => Cell::painted(format!("exit code {code}"), Paint::Bad),
+            (State::Running, None) => "running".into(),
+            (State::Timeout, None) => Cell::painted("timeout", Paint::Bad),
+            (State::Lost | State::Exited, None) => Cell::painted("lost", Paint::Bad),
+        };
+        table.row(vec![
+            clock.show(&run.start).into(),
+            Cell::value(&run.host),
+            run.duration_ms.map_or("-".into(), duration).into(),
+            result,
+        ]);
+    }
+    let success = match runs.last_success_ms {
+        0 => "none".into(),
+        ms => clock.show(&rfc3339(ms)),
+    };
+    let mut text = table.render(layout);
+    text.push(Text::line(format!("last success: {success}")));
+    text
+}
+
+fn duration(ms: u64) -> String {
+    match ms / 1_000 {
+        0 => format!("{ms}ms"),
+        seconds @ 1..60 => format!("{seconds}s"),
+        seconds @ 60..3_600 => format!("{}m{}s", seconds / 60, seconds % 60),
+        seconds => format!("{}h{}m", seconds / 3_600, seconds / 60 % 60),
+    }
 }
 
 fn row(name: &str, state: Cell, place: &LockPlace, clock: &Clock) -> Vec<Cell> {
