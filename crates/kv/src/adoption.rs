@@ -9,6 +9,7 @@
 use prost::Message;
 
 use crate::error::Error;
+use crate::kind::Kind;
 use crate::limits::Limits;
 use crate::record::KeyValue;
 use crate::request::{Change, PutRequest, TxnRequest};
@@ -88,12 +89,6 @@ impl Adoption {
         })
     }
 
-    /// The inverse of [`Self::into_change`]. `None` for every other put.
-    pub(crate) fn of(put: &PutRequest) -> Option<Self> {
-        let is_adoption = put.key.is_empty() && !put.prev_kv;
-        is_adoption.then(|| Self::decode(&put.value[..]).ok())?
-    }
-
     /// Refuses an invalid adoption.
     ///
     /// # Errors
@@ -159,6 +154,6 @@ impl From<KeyValue<'_>> for Entry {
 impl Change {
     /// Whether this change comes from [`Adoption::into_change`].
     pub fn is_adoption(&self) -> bool {
-        matches!(self, Change::Put(put) if put.key.is_empty() && !put.prev_kv)
+        matches!(self.kind(), Kind::Adoption(_))
     }
 }

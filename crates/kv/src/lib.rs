@@ -18,7 +18,11 @@ pub mod consul;
 mod error;
 #[doc(hidden)]
 pub mod etcd_file;
+#[doc(hidden)]
+pub mod history;
 mod keys;
+#[doc(hidden)]
+pub mod kind;
 mod leases;
 mod length;
 mod limits;
@@ -30,6 +34,7 @@ mod response;
 #[doc(hidden)]
 pub mod roster;
 mod sequence;
+mod stamp;
 mod store;
 mod txn;
 mod versions;

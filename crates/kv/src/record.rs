@@ -1,7 +1,7 @@
 //! Record: one version of a key, stored in the encoding in which it is sent to clients.
 //!
 //! ```text
-//!   number in its transaction · KeyValue
+//!   number in its transaction · STAMP, length and stamp, if it has one · KeyValue
 //! ```
 //!
 //! This encoding is etcd's Protobuf message `KeyValue`. To build a response, the store copies the
@@ -14,6 +14,8 @@ use std::{fmt, iter};
 
 use prost::bytes::{BufMut, Bytes};
 use prost::encoding::{decode_varint, encode_varint, encoded_len_varint};
+
+use crate::stamp::Stamp;
 
 /// The memory overhead that is counted for each version, in addition to its own bytes. All
 /// managers must count the same number of bytes, so this number never changes.
@@ -28,6 +30,8 @@ const MOD_REVISION: u8 = 0x18;
 const VERSION: u8 = 0x20;
 const VALUE: u8 = 0x2a;
 const LEASE: u8 = 0x30;
+/// Any byte but `KEY`, with which each message begins.
+const STAMP: u8 = 0x3a;
 
 /// One version of a key, or its deletion. A clone costs nothing.
 #[derive(Clone, PartialEq, Eq)]
@@ -58,11 +62,22 @@ pub(crate) type Place = (i64, u64);
 impl Record {
     /// Creates a record. `number` is the index of the change within its transaction.
     pub(crate) fn new(number: u64, version: KeyValue<'_>) -> Self {
-        let length = encoded_len_varint(number) + version.encoded_len();
+        Self::stamped(number, &[], version)
+    }
+
+    pub(crate) fn stamped(number: u64, stamp: &[u8], version: KeyValue<'_>) -> Self {
+        let head: &[u8] = if stamp.is_empty() {
+            &[]
+        } else {
+            &[STAMP, stamp.len() as u8]
+        };
+        let length = encoded_len_varint(number) + head.len() + stamp.len() + version.encoded_len();
         // Written in place, because an `Arc` cannot take over the memory of a `Vec`.
         let mut bytes: Arc<[u8]> = iter::repeat_n(0, length).collect();
         let mut out = Arc::make_mut(&mut bytes);
         encode_varint(number, &mut out);
+        out.put_slice(head);
+        out.put_slice(stamp);
         version.encode(&mut out);
         Self(bytes)
     }
@@ -70,7 +85,7 @@ impl Record {
     /// Reads a record of a snapshot. Returns `None` if the bytes are not a valid record.
     pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (number, version) = read(bytes)?;
-        let record = Self::new(number, version);
+        let record = Self::stamped(number, parts(bytes)?.1, version);
         (version.mod_revision > 0 && record.bytes() == bytes).then_some(record)
     }
 
@@ -91,18 +106,21 @@ impl Record {
 
     /// The encoded message `KeyValue`.
     pub fn message(&self) -> &[u8] {
-        let mut message = self.bytes();
-        let _number = decode_varint(&mut message);
-        message
+        parts(&self.0).unwrap_or_default().2
+    }
+
+    pub(crate) fn stamp(&self) -> Option<Stamp<'_>> {
+        Stamp::read(parts(&self.0)?.1)
     }
 
     /// The key.
     pub fn key(&self) -> &[u8] {
-        // Each step of a search calls this. Mostly, both numbers before the key have one byte.
-        if let [..0x80, KEY, length @ ..0x80, rest @ ..] = self.bytes() {
+        // Each step of a search calls this. Mostly, the length has one byte.
+        let message = self.message();
+        if let [KEY, length @ ..0x80, rest @ ..] = message {
             return rest.get(..usize::from(*length)).unwrap_or_default();
         }
-        let mut rest = self.message().get(1..).unwrap_or_default();
+        let mut rest = message.get(1..).unwrap_or_default();
         let length = decode_varint(&mut rest).unwrap_or_default();
         rest.get(..length as usize).unwrap_or_default()
     }
@@ -192,9 +210,22 @@ impl KeyValue<'_> {
     }
 }
 
+/// The number, the stamp and the message.
+#[inline]
+fn parts(mut bytes: &[u8]) -> Option<(u64, &[u8], &[u8])> {
+    let number = match bytes {
+        [..0x80, ..] => u64::from(*bytes.split_off_first()?),
+        _ => decode_varint(&mut bytes).ok()?,
+    };
+    let (stamp, message) = match bytes {
+        [STAMP, length, rest @ ..] => rest.split_at_checked(usize::from(*length))?,
+        _ => (&[][..], bytes),
+    };
+    Some((number, stamp, message))
+}
+
 fn read(bytes: &[u8]) -> Option<(u64, KeyValue<'_>)> {
-    let mut rest = bytes;
-    let place = decode_varint(&mut rest).ok()?;
+    let (place, _, mut rest) = parts(bytes)?;
     let mut version = KeyValue::default();
     while let Some((field, behind)) = rest.split_first() {
         rest = behind;
@@ -244,10 +275,11 @@ mod tests {
             (create_revision, mod_revision, version) in (0..i64::MAX, 1..i64::MAX, 0_i64..1_000),
             lease in any::<i64>(),
             number in 0_u64..300,
+            stamp in prop_oneof![Just(vec![]), prop::collection::vec(any::<u8>(), 1..160)],
         ) {
             let (key, value) = (&key[..], &value[..]);
             let fields = KeyValue { key, create_revision, mod_revision, version, value, lease };
-            let record = Record::new(number, fields);
+            let record = Record::stamped(number, &stamp, fields);
             prop_assert_eq!(record.fields(), fields);
             prop_assert_eq!((record.key(), record.place()), (key, (mod_revision, number)));
             prop_assert_eq!(record.is_deletion(), version == 0);

@@ -6,6 +6,9 @@
 
 use std::fmt;
 
+use dui_kv::Change;
+use dui_kv::kind::Kind;
+
 use crate::state::Command;
 
 /// The version of a cluster, or the newest one that a build of dui can take part in.
@@ -30,12 +33,25 @@ impl ClusterVersion {
     /// The store has Consul's flags, sessions and locks.
     #[doc(hidden)]
     pub const SESSIONS: Self = Self(7);
+    /// Each version of an entry has its time and its caller.
+    #[doc(hidden)]
+    pub const STAMPS: Self = Self(8);
     /// The newest version that this build knows.
-    pub const NEWEST: Self = Self::SESSIONS;
+    pub const NEWEST: Self = Self::STAMPS;
+
+    /// The change as a leader of this version writes it. A write never waits for its stamp.
+    #[doc(hidden)]
+    pub fn stamp(self, change: Change, wall_ms: u64, caller: impl FnOnce() -> String) -> Change {
+        match self >= Self::STAMPS {
+            true => change.stamped(wall_ms, caller),
+            false => change,
+        }
+    }
 
     /// The version that a state must name to hold this store.
     pub(crate) fn of_store(kv: &dui_kv::Store) -> Option<Self> {
         let parts = [
+            (Self::STAMPS, kv.has_stamps()),
             (Self::SESSIONS, kv.has_consul()),
             (Self::ROSTER, kv.roster().is_used()),
             (Self::USERS, kv.auth().is_used()),
@@ -60,20 +76,18 @@ impl Command {
             | Command::Elected { .. }
             | Command::View { .. }
             | Command::Demote { .. } => (ClusterVersion::FIRST, "elections and views"),
-            Command::Kv(command) if command.change.iter().any(|it| it.is_adoption()) => {
-                (ClusterVersion::ADOPTION, "migration with revisions")
-            }
-            Command::Kv(command) if command.change.iter().any(|it| it.is_consul()) => {
-                (ClusterVersion::SESSIONS, "Consul's keys and sessions")
-            }
-            Command::Kv(command) if command.change.iter().any(|it| it.is_roster()) => (
-                ClusterVersion::ROSTER,
-                "tokens and invitations in the cluster",
-            ),
-            Command::Kv(command) if command.change.iter().any(|it| it.is_auth()) => {
-                (ClusterVersion::USERS, "users and roles")
-            }
-            Command::Kv(_) => (ClusterVersion::ENTRIES, "consistent entries"),
+            Command::Kv(command) => match command.change.as_ref().map_or(Kind::Plain, Change::kind)
+            {
+                Kind::Plain => (ClusterVersion::ENTRIES, "consistent entries"),
+                Kind::Adoption(_) => (ClusterVersion::ADOPTION, "migration with revisions"),
+                Kind::Users(_) => (ClusterVersion::USERS, "users and roles"),
+                Kind::Roster(_) => (
+                    ClusterVersion::ROSTER,
+                    "tokens and invitations in the cluster",
+                ),
+                Kind::Consul(_) => (ClusterVersion::SESSIONS, "Consul's keys and sessions"),
+                Kind::Stamped(_) => (ClusterVersion::STAMPS, "times and callers of changes"),
+            },
         }
     }
 }

@@ -3,6 +3,7 @@
 use prost::{Enumeration, Message, Oneof};
 
 use crate::keys::Keys;
+use crate::kind::Kind;
 use crate::request::{Change, DeleteRangeRequest};
 
 /// A user: etcd's message `User`.
@@ -195,6 +196,6 @@ impl AuthChange {
 impl Change {
     /// Whether this change comes from [`AuthChange::to_change`].
     pub fn is_auth(&self) -> bool {
-        matches!(self, Change::Delete(delete) if delete.key.is_empty())
+        matches!(self.kind(), Kind::Users(_) | Kind::Roster(_))
     }
 }

@@ -5,6 +5,7 @@ use prost::{Enumeration, Message};
 
 use crate::auth::Span;
 use crate::keys::Keys;
+use crate::kind::Kind;
 use crate::request::{Change, PutRequest, RangeRequest};
 use crate::response::{Body, Response};
 
@@ -222,8 +223,8 @@ impl Request {
 
     /// The inverse of [`Self::to_change`].
     pub fn of(change: &Change) -> Option<Self> {
-        match change {
-            Change::Put(put) if change.is_consul() => Self::decode(&put.value[..]).ok(),
+        match change.kind() {
+            Kind::Consul(encoded) => Self::decode(encoded).ok(),
             _ => None,
         }
     }
@@ -232,7 +233,7 @@ impl Request {
 impl Change {
     #[doc(hidden)]
     pub fn is_consul(&self) -> bool {
-        matches!(self, Change::Put(put) if put.key.is_empty() && put.prev_kv)
+        matches!(self.kind(), Kind::Consul(_))
     }
 }
 

@@ -15,4 +15,4 @@ pub use messages::{
     TXN_ANSWER_BYTES_MAX, Verb,
 };
 pub use pages::Pages;
-pub(crate) use tables::{Delay, Note, ROW_BYTES, Tables};
+pub(crate) use tables::{Delay, Note, ROW_BYTES, Tables, note_in};

@@ -64,9 +64,7 @@ impl Tables {
     }
 
     pub(crate) fn note(&self, key: &[u8]) -> Option<&Arc<Note>> {
-        self.notes
-            .get(self.notes.partition_point(|it| *it.key < *key))
-            .filter(|it| it.key == key)
+        note_in(&self.notes, key)
     }
 
     /// It shares the bytes of the record.
@@ -189,4 +187,10 @@ impl Tables {
             self.delays.remove(self.place_of_delay(&delay.key));
         }
     }
+}
+
+pub(crate) fn note_in<'a>(notes: &'a Sequence<Arc<Note>>, key: &[u8]) -> Option<&'a Arc<Note>> {
+    notes
+        .get(notes.partition_point(|it| *it.key < *key))
+        .filter(|it| it.key == key)
 }

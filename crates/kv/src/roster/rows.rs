@@ -5,6 +5,7 @@ use core::net::SocketAddr;
 use prost::Message;
 
 use super::rotation::Rotation;
+use crate::kind::Kind;
 use crate::request::{Change, DeleteRangeRequest};
 
 /// A token of the API.
@@ -185,6 +186,6 @@ impl Change {
     /// Whether this change comes from [`Patch::to_change`].
     #[doc(hidden)]
     pub fn is_roster(&self) -> bool {
-        self.is_auth() && matches!(self, Change::Delete(it) if it.prev_kv)
+        matches!(self.kind(), Kind::Roster(_))
     }
 }

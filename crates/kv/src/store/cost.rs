@@ -1,10 +1,14 @@
 //! Cost: estimates the work of a command before it is applied.
 
+use prost::Message;
+
 use super::Store;
 use crate::auth::AuthChange;
 use crate::consul::Request;
 use crate::keys::Keys;
+use crate::kind::Kind;
 use crate::request::{Change, Command, DeleteRangeRequest, LeaseIds, Operation, PutRequest};
+use crate::stamp::Stamped;
 use crate::txn;
 
 /// Copying this many bytes takes about as long as visiting one key.
@@ -27,19 +31,28 @@ impl Store {
     }
 
     fn cost_at(&self, change: &Change, now_ms: u64) -> usize {
-        let of_lease = |id: &i64| 1 + self.versions.count_leased(*id) + self.cost_of_session(*id);
-        1 + match change {
-            Change::Put(put) if let Some(request) = Request::of(change) => {
-                self.consul_visits(&request) + put.value.len() / BYTES_PER_KEY
+        1 + match change.kind() {
+            Kind::Plain => self.cost_of_plain(change, now_ms),
+            Kind::Stamped(it) => {
+                let inner = Stamped::decode(it).ok().and_then(|it| it.change);
+                return inner.map_or(1, |it| self.cost_at(&it, now_ms));
             }
-            Change::Put(put) if change.is_adoption() => {
-                put.value.len() / ADOPTED_BYTES + self.versions.history_len()
+            Kind::Consul(it) => {
+                Request::decode(it).map_or(0, |it| self.consul_visits(&it))
+                    + it.len() / BYTES_PER_KEY
             }
-            Change::Put(put) => self.cost_of_put(put),
-            Change::Delete(_) if change.is_roster() => self.roster.rows(),
-            Change::Delete(it) if change.is_auth() => AuthChange::from_bytes(&it.range_end)
+            Kind::Adoption(it) => it.len() / ADOPTED_BYTES + self.versions.history_len(),
+            Kind::Roster(_) => self.roster.rows(),
+            Kind::Users(it) => AuthChange::from_bytes(it)
                 .filter(|it| self.auth.is_sweeping(it))
                 .map_or(0, |_| self.auth.bytes() / ADOPTED_BYTES),
+        }
+    }
+
+    fn cost_of_plain(&self, change: &Change, now_ms: u64) -> usize {
+        let of_lease = |id: &i64| 1 + self.versions.count_leased(*id) + self.cost_of_session(*id);
+        match change {
+            Change::Put(put) => self.cost_of_put(put),
             Change::Delete(delete) => self.cost_of_delete(delete),
             Change::Txn(request) => {
                 let writes = txn::largest_sum(request, &|_| 0, &|operation| match operation {

@@ -11,6 +11,7 @@ mod alarms;
 mod consul;
 mod cost;
 mod due;
+mod history;
 mod permit;
 pub mod shares;
 mod sizes;
@@ -19,12 +20,12 @@ pub mod usage;
 
 use std::sync::Arc;
 
-use crate::adoption::Adoption;
 use crate::answers::Answers;
 use crate::auth::Auth;
-use crate::consul::{Request, Tables};
+use crate::consul::Tables;
 use crate::error::Error;
 use crate::keys::Keys;
+use crate::kind::Kind;
 use crate::leases::Leases;
 use crate::query::{Answer, Query};
 use crate::record::Record;
@@ -34,6 +35,7 @@ use crate::request::{
 use crate::response::{Body, Response};
 use crate::roster::Roster;
 use crate::sequence::Sequence;
+use crate::stamp::Callers;
 use crate::txn;
 use crate::versions::{AllVersions, Changes, KvHash, Versions};
 
@@ -76,6 +78,7 @@ pub struct Store {
     auth: Arc<Auth>,
     roster: Arc<Roster>,
     consul: Tables,
+    callers: Arc<Callers>,
 }
 
 /// A lease, and how much time it has left.
@@ -335,23 +338,23 @@ impl Store {
     }
 
     fn change(&mut self, change: &Change) -> Result<Response, Error> {
+        let body = match change.kind() {
+            Kind::Plain => return self.change_plain(change),
+            Kind::Stamped(it) => return self.apply_stamped(decode(it)?),
+            Kind::Adoption(it) => return self.adopt(&decode(it)?),
+            Kind::Consul(it) => self.apply_consul(decode(it)?)?.to_body(),
+            Kind::Roster(it) => self.patch_roster(it).map(|()| Body::Done)?,
+            Kind::Users(it) => self.administer(it).map(|()| Body::Done)?,
+        };
+        Ok(self.respond(body))
+    }
+
+    fn change_plain(&mut self, change: &Change) -> Result<Response, Error> {
         let body = match change {
-            _ if let Some(request) = Request::of(change) => self.apply_consul(request)?.to_body(),
-            Change::Put(put) if let Some(adoption) = Adoption::of(put) => {
-                return self.adopt(&adoption);
-            }
             Change::Put(put) => {
                 self.admit(item_bytes(put) as u64)?;
                 txn::check_put(&self.versions, &self.leases, put)?;
                 return Ok(txn::put(&mut self.versions, put));
-            }
-            Change::Delete(encoded) if change.is_roster() => {
-                self.patch_roster(&encoded.range_end)?;
-                Body::Done
-            }
-            Change::Delete(encoded) if change.is_auth() => {
-                self.administer(&encoded.range_end)?;
-                Body::Done
             }
             Change::Delete(delete) => return Ok(txn::delete(&mut self.versions, delete)),
             Change::Txn(request) => {
@@ -450,4 +453,8 @@ impl Store {
 
 fn item_bytes(put: &PutRequest) -> usize {
     put.key.len() + put.value.len() + ITEM_BYTES as usize
+}
+
+fn decode<M: prost::Message + Default>(encoded: &[u8]) -> Result<M, Error> {
+    M::decode(encoded).map_err(|_| Error::EmptyKey)
 }

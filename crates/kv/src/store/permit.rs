@@ -11,6 +11,7 @@ use super::Store;
 use crate::auth::{Auth, AuthChange, KeySet, Level, Rights};
 use crate::error::Error;
 use crate::keys::Keys;
+use crate::kind::Kind;
 use crate::request::{Change, DeleteRangeRequest, Operation, PutRequest, TxnRequest};
 use crate::roster::{Patch, Roster};
 
@@ -55,7 +56,7 @@ impl Store {
         let writes = rights.level() >= Level::Write;
         match change {
             _ if rights.level() == Level::Admin => true,
-            _ if change.is_adoption() || change.is_auth() || change.is_consul() => false,
+            _ if change.kind() != Kind::Plain => false,
             Change::Put(put) => self.permits_put(rights, put),
             Change::Delete(delete) => permits_delete(rights, delete),
             Change::Txn(txn) => self.permits_txn(rights, txn),

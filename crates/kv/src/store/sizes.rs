@@ -3,9 +3,12 @@
 //! The leader reads these numbers before it writes a change to the log. They have no influence on
 //! how a command is applied.
 
+use prost::Message;
+
 use super::{FREE, ITEM_BYTES, Store, adopt, consul, item_bytes};
 use crate::adoption::Adoption;
 use crate::consul::Request;
+use crate::kind::Kind;
 use crate::record::{NUMBERS_BYTES_MAX, Record};
 use crate::request::{Change, PutRequest};
 use crate::txn;
@@ -47,7 +50,9 @@ impl Store {
         };
         match change {
             _ if let Some(request) = Request::of(change) => consul::growth_bytes(self, &request),
-            Change::Put(put) if let Some(it) = Adoption::of(put) => adopt::growth_bytes(&it),
+            _ if let Kind::Adoption(it) = change.kind() => {
+                Adoption::decode(it).map_or(0, |it| adopt::growth_bytes(&it))
+            }
             Change::Put(put) => of_put(put) as u64,
             Change::Txn(request) => txn::written_bytes(request, of_put) as u64,
             Change::Grant(_) => ITEM_BYTES,

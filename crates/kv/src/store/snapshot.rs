@@ -21,6 +21,7 @@ use crate::record::{Place, Record};
 use crate::request::{AlarmMember, Settings};
 use crate::roster::{Patch, Roster};
 use crate::sequence::Sequence;
+use crate::stamp::Callers;
 use crate::versions::{Counts, Versions};
 
 /// The target size of one part of a snapshot, in bytes. When a part reaches this size, no
@@ -125,6 +126,8 @@ struct Head {
     consul_rows: u64,
     #[prost(uint64, tag = "13")]
     sessions_index: u64,
+    #[prost(string, repeated, tag = "14")]
+    callers: Vec<String>,
 }
 
 impl Store {
@@ -174,6 +177,7 @@ impl Store {
             roster: self.roster.stored(),
             consul_rows: self.consul.rows(),
             sessions_index: self.consul.index,
+            callers: self.callers.names.iter().map(|it| it.to_string()).collect(),
         }
     }
 }
@@ -362,6 +366,7 @@ impl Loading {
             leases: self.leases,
             answers: self.answers,
             consul: self.consul,
+            callers: Callers::of(&head.callers).into(),
             now_ms: head.now_ms,
             settings: head.settings,
             is_full: head.is_full,

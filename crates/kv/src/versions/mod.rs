@@ -15,6 +15,7 @@ mod all;
 mod changes;
 mod graves;
 mod hash;
+mod past;
 mod read;
 mod restore;
 mod scan;
@@ -24,6 +25,7 @@ use self::graves::Graves;
 use crate::keys::Keys;
 use crate::record::{KeyValue, Record};
 use crate::sequence::Sequence;
+use crate::stamp::{Pen, STAMP_BYTES_MAX};
 
 pub use all::AllVersions;
 pub use changes::Changes;
@@ -54,6 +56,8 @@ pub(crate) struct Versions {
     /// Size of the versions in `older`.
     old_bytes: u64,
     graves: Graves,
+    /// Only while a command with a stamp is applied.
+    pub(crate) pen: Option<Pen>,
 }
 
 impl Default for Versions {
@@ -72,6 +76,7 @@ impl Default for Versions {
             bytes: 0,
             old_bytes: 0,
             graves: Graves::default(),
+            pen: None,
         }
     }
 }
@@ -221,7 +226,12 @@ impl Versions {
     }
 
     fn change(&mut self, version: KeyValue<'_>) -> Record {
-        let record = Record::new(self.changes, version);
+        let mut buffer = [0; STAMP_BYTES_MAX];
+        let stamp = self
+            .pen
+            .as_ref()
+            .map(|it| it.write(version.key, &mut buffer));
+        let record = Record::stamped(self.changes, stamp.unwrap_or_default(), version);
         self.changes += 1;
         self.bytes += record.size();
         self.history.push(record.clone());

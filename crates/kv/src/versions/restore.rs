@@ -56,6 +56,7 @@ impl Versions {
             older,
             history,
             leased,
+            pen: None,
             graves: Graves::default(),
             ..*self
         }
@@ -95,6 +96,7 @@ impl Versions {
             swept: counts.swept as usize,
             removed: counts.removed,
             bytes: bytes + old_bytes,
+            pen: None,
             graves: Graves::unknown_until(counts.compacted),
             old_bytes,
         })

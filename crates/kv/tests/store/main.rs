@@ -6,6 +6,7 @@
 mod adoption;
 mod auth;
 mod encoding;
+mod history;
 mod model;
 mod once;
 mod roster;

@@ -105,7 +105,7 @@ pub(super) async fn carry_out(
     group: &Group,
     change: Change,
 ) -> Result<(), GroupError> {
-    match replica.propose(group, change).await {
+    match replica.propose(group, change, None).await {
         Ok(_) | Err(Error::Refused(_)) => Ok(()),
         // A manager must be upgraded first. Without the pause, the leader would retry at once.
         Err(Error::Unsupported(_)) => {

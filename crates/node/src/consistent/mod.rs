@@ -3,6 +3,7 @@
 //! Only the leader writes the entries, and every voter has a copy. Nothing here forwards a request.
 //! Most programs want the [service](crate::service), which works on any node.
 
+pub(crate) mod author;
 mod failure;
 mod leading;
 mod lines;

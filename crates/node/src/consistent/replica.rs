@@ -18,6 +18,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::AbortHandle;
 
+use super::author::Author;
 use super::failure::{Failure, Place};
 use super::lines::Writes;
 use super::policy::{Next, Policy};
@@ -363,7 +364,15 @@ impl Replica {
 
     /// The same as [`Self::write`], but ignores the limit for uncommitted changes. The
     /// leader uses this for its own changes.
-    pub(super) async fn propose(&self, group: &Group, change: Change) -> Result<Response, Error> {
+    pub(super) async fn propose(
+        &self,
+        group: &Group,
+        change: Change,
+        author: Option<Author>,
+    ) -> Result<Response, Error> {
+        let caller =
+            || author.map_or_else(String::new, |it| it.text(&group.agreed().borrow().state));
+        let change = group.version().stamp(change, clock::wall_ms(), caller);
         let command = dui_kv::Command {
             now_ms: self.now_ms(),
             change: Some(change),
@@ -443,7 +452,7 @@ impl Replica {
         // Renewals ignore the limit for uncommitted changes. Otherwise, leases could
         // expire while large changes are being written.
         let written = match self.led_group() {
-            Ok(group) => self.propose(&group, renew).await,
+            Ok(group) => self.propose(&group, renew, None).await,
             Err(failure) => Err(failure.into()),
         };
         self.renewals.end(&batch);

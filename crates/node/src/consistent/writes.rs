@@ -3,10 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dui_kv::kind::Kind;
 use dui_kv::{Change, Response, Store};
 use futures_util::future::BoxFuture;
 use tokio::runtime::Handle;
 
+use super::author::Author;
 use super::replica::{Replica, entries_of};
 use super::room::{BYTES_PER_COST, REQUEST_COST, ROOM_MAX, Written};
 use crate::clock;
@@ -37,11 +39,18 @@ impl Replica {
         change: Change,
         permit: impl FnOnce(&Store, &mut Change) -> Result<(), Error>,
     ) -> Result<Response, Error> {
+        let author = Author {
+            name: None,
+            is_user: false,
+            address: None,
+            node: self.me,
+        };
+        let permit = |store: &Store, change: &mut Change| Ok((author, permit(store, change)?));
         self.write_for(Writer::default(), change, permit).await
     }
 
     /// Like [`Self::write`], if `permit` agrees. It sees the users as they are at the change's place
-    /// in the log. What it returns is kept until the change is applied.
+    /// in the log. It returns the caller, and what is kept until the change is applied.
     pub(crate) async fn write_for<Kept: Send + 'static>(
         self: &Arc<Self>,
         Writer {
@@ -50,10 +59,10 @@ impl Replica {
             ledger,
         }: Writer<'_>,
         mut change: Change,
-        permit: impl FnOnce(&Store, &mut Change) -> Result<Kept, Error>,
+        permit: impl FnOnce(&Store, &mut Change) -> Result<(Author, Kept), Error>,
     ) -> Result<Response, Error> {
-        // A client cannot make these by itself: the service refuses each write without a key.
-        if !change.is_adoption() && !change.is_auth() && !change.is_consul() {
+        // A client cannot make the others by itself: the service refuses each write without a key.
+        if matches!(change.kind(), Kind::Plain | Kind::Stamped(_)) {
             change.check_within(self.tuning.limits())?;
         }
         let (group, writes) = (self.led_group()?, &self.writes);
@@ -79,7 +88,7 @@ impl Replica {
             // only one disk sync, and one request to each follower.
             tokio::task::yield_now().await;
         }
-        let kept = permit(&entries_of(&group), &mut change)?;
+        let (author, kept) = permit(&entries_of(&group), &mut change)?;
         let admitting = self.admission().admit(&group, &change, || self.now_ms());
         let _space = admitting.await?.ok_or(dui_kv::Error::NoSpace)?;
         if let Some(ledger) = ledger {
@@ -88,7 +97,7 @@ impl Replica {
         let replica = self.clone();
         let writing = async move {
             let began = clock::mono();
-            let response = replica.propose(&group, change).await;
+            let response = replica.propose(&group, change, Some(author)).await;
             drop(kept);
             if let (Some(turn), Ok(_) | Err(Error::Refused(_))) = (turn, &response) {
                 let (now, sizing) = (clock::mono(), &replica.writes.sizing);

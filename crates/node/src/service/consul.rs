@@ -162,7 +162,10 @@ impl Call for Txn {
                 session.lease = owner.new_lease(store)?;
                 *change = request.to_change();
             }
-            service.claim_share(store, &granted, change)
+            Ok((
+                service.author(&granted),
+                service.claim_share(store, &granted, change)?,
+            ))
         };
         Outcome::of(
             service

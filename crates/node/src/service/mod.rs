@@ -24,6 +24,7 @@ mod entries;
 mod error;
 mod forward;
 mod gathering;
+mod history;
 #[doc(hidden)]
 pub mod incident;
 mod keeper;

@@ -80,6 +80,9 @@ pub enum Method {
     /// Shows who is busy, and what is large.
     #[doc(hidden)]
     Top = 33,
+    /// Lists changes, or the entries of a moment, with who and when.
+    #[doc(hidden)]
+    History = 34,
 }
 
 /// Which leaders of older releases know a method.
@@ -119,7 +122,7 @@ impl Method {
                 Class::Store
             }
             Rights | Login | Accounts | Administer | Command | Roster | ConsulRead | ConsulTxn
-            | ConsulWait | Top => Class::Rights,
+            | ConsulWait | Top | History => Class::Rights,
             Hash | Snapshot | Backup | MoveLeader => Class::Maintenance,
         }
     }

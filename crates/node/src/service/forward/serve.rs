@@ -170,6 +170,7 @@ impl<'a> Request<'a> {
             Method::ConsulWait => self.call::<consul::NextSession>(decode(bytes)?),
             Method::Roster => self.call::<Ask>(decode(bytes)?),
             Method::MoveLeader => self.call::<MoveLeaderRequest>(decode(bytes)?),
+            Method::History => self.call::<dui_kv::history::Ask>(decode(bytes)?),
             Method::Top => self.call(top::Ask),
             Method::Watch => Box::pin(self.watch()),
         })

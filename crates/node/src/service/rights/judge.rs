@@ -164,7 +164,10 @@ impl Service {
                 _ if change.is_adoption() => self.audit_forwarded("adopt", &granted, "allowed"),
                 _ => {}
             }
-            self.claim_share(store, &granted, change)
+            Ok((
+                self.author(&granted),
+                self.claim_share(store, &granted, change)?,
+            ))
         };
         self.replica()
             .write_for(self.writer(), change, permit)
