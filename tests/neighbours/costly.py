@@ -41,6 +41,7 @@ def of_http(lease):
         "GET /v1/consistent": (f"{everything}&limit=1000", b""),
         "GET /v1/consistent:keys": (f"{everything}&limit=1000", b""),
         "GET /v1/consistent:count": (everything, b""),
+        "GET /v1/consistent:history": ("?prefix=batch/&at=1ms&limit=1000", b""),
         "GET /v1/consistent:versions": ("?key=batch/done&limit=100", b""),
         "PUT /v1/consistent": ("?key=batch/large", LARGE),
         "PUT /v1/consistent/{*key}": ("", LARGE),

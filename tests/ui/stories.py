@@ -376,6 +376,25 @@ class Edits(Story):
         press(page, "v2")
         expect(changed).to_have_text([f'"id": {2**63 + 1}', f'"id": {2**63 + 2}'])
 
+    def test_a_deleted_key_is_found_in_the_history_and_put_back_with_its_flags(self):
+        node, flags = self.scene.first, 2**64 - 1
+        node.answer("PUT", f"/v1/kv/shop/k?flags={flags}", b"80")
+        node.answer("DELETE", "/v1/kv/shop/k")
+        page = self.tab().open(node, "entries/consistent")
+        page.get_by_role("link", name="Last changes").click()
+        page.get_by_role("link", name="shop/k").first.click()
+        press(page, "Put v1 back…")
+        shows(page, "80", "dialog")
+        node.answer("PUT", "/v1/kv/shop/k", b"theirs")
+        press(page, "Put back")
+        shows(page, "nothing was changed", ".news")
+        press(page, "deleted")
+        press(page, "Put v1 back…")
+        shows(page, "theirs", "dialog")
+        press(page, "Put back")
+        shows(page, "Put shop/k back", ".news")
+        self.assertEqual([(it["Value"], it["Flags"]) for it in node.get("/v1/kv/shop/k")], [("ODA=", flags)])
+
     def test_a_delete_asks_first_and_again_if_there_are_more_keys(self):
         scene = self.scene
         for kind in "consistent", "shared":

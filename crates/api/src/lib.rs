@@ -56,6 +56,8 @@ mod watch;
 pub use access::auth::{BadLine, BadPrefixes, BadToken, Role, Token, Tokens, UnknownRole};
 pub use app::{App, Settings, WATCHERS_MAX};
 #[doc(hidden)]
+pub use consistent::history::history_page;
+#[doc(hidden)]
 pub use consul::files::ConsulFiles;
 pub use control::doctor::diagnosis;
 pub use log_limit::LogLimit;

@@ -165,6 +165,7 @@ routes! {
         get "/v1/consistent:keys" Read consistent::keys::list;
         get "/v1/consistent:count" Read consistent::keys::count, direct;
         get "/v1/consistent:versions" Read consistent::versions::list, direct;
+        get "/v1/consistent:history" Read consistent::history::list;
         post "/v1/consistent:txn" Write txn::txn [txn::bytes_max];
         post "/v1/consistent:compact" Write txn::compact;
         get "/v1/leases" Read lease::list;
@@ -425,6 +426,7 @@ mod tests {
         ("get", "/v1/consistent:keys", Some("read")),
         ("post", "/v1/consistent:txn", Some("write")),
         ("get", "/v1/consistent:versions", Some("read")),
+        ("get", "/v1/consistent:history", Some("read")),
         ("get", "/v1/discovery", Some("read")),
         ("post", "/v1/doctor", Some("admin")),
         ("get", "/v1/elections", Some("read")),

@@ -32,6 +32,7 @@ const FILES: &[(&str, &str)] = files! {
     "lib/parts.js" "lib/route.js" "lib/value.js"
     "state/cluster.js" "state/entries.js" "state/rights.js" "state/samples.js"
     "views/access.js" "views/chart.js" "views/editor.js" "views/entries.js" "views/entry.js"
+    "views/history.js"
     "views/events.js" "views/issuing.js" "views/jobs.js"
     "views/locks.js" "views/login.js" "views/map.js" "views/members.js" "views/overview.js"
     "views/removal.js" "views/services.js" "views/timeline.js" "views/top.js" "views/tree.js"

@@ -162,10 +162,18 @@ interface KeyList {
   cursor: string | null;
 }
 
-interface Versions {
-  versions: ConsistentEntry[];
-  more: boolean;
-  compacted: boolean;
+interface PastVersion extends ConsistentEntry {
+  at?: string | null;
+  by?: string | null;
+  cause?: string | null;
+  flags?: string | null;
+  held?: boolean;
+}
+
+interface HistoryPage {
+  versions: PastVersion[];
+  cursor?: string | null;
+  oldest_revision: number;
 }
 
 interface LockPlace extends Value {

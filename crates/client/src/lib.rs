@@ -36,6 +36,8 @@ mod error;
 mod follow;
 mod gateway;
 mod health;
+#[doc(hidden)]
+pub mod history;
 mod instance;
 mod keeper;
 mod kept_instance;

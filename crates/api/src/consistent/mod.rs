@@ -9,6 +9,7 @@ mod condition;
 pub(crate) mod convert;
 pub(crate) mod elections;
 mod guard;
+pub(crate) mod history;
 pub(crate) mod keys;
 pub(crate) mod lease;
 pub(crate) mod locks;

@@ -11,6 +11,7 @@ import {isOfNodes} from "../state/entries.js";
 import {mayReadAll, mayWriteAll, mayWriteAny, readable} from "../state/rights.js";
 import {creation} from "./editor.js";
 import {entry} from "./entry.js";
+import {historyOfPrefix} from "./history.js";
 import {removeAll} from "./removal.js";
 import {search, tree} from "./tree.js";
 
@@ -20,16 +21,18 @@ const EXPLANATIONS = {
 };
 
 /** @param {Route} at */
-export function entries({tab, query: {key, prefix = "", q, create}}) {
+export function entries({tab, query: {key, prefix = "", q, create, history}}) {
   /** @type {Kind} */
   const kind = tab === "shared" ? "shared" : "consistent";
-  const details = create ? creation(kind, prefix) : key ? entry(kind, key) : prefix && folder(kind, prefix);
+  const details = create ? creation(kind, prefix) : key ? entry(kind, key) :
+    prefix ? folder(kind, prefix) : history && historyOfPrefix("");
   return [
     heading("Entries",
       tabs([
         ["Consistent", link("entries/consistent"), kind === "consistent"],
         ["Shared", link("entries/shared"), kind === "shared"],
       ]),
+      kind === "consistent" && h("a.button", {href: link("entries/consistent", {history: "1"})}, "Last changes"),
       mayWriteAny() && h("a.button.primary", {href: here({create: "1", key: ""})}, "New entry")),
     note(EXPLANATIONS[kind]),
     split(
@@ -67,6 +70,9 @@ function folder(kind, prefix) {
     isDeletable && button("Delete all…", remove, {class: "danger"}),
     closer(here({prefix: ""})),
   ];
-  return card(h("code", {}, visible(prefix)), tools,
-    loaded(counted(kind, prefix), all => facts([["With this prefix", count(all.count, "key")]])));
+  return [
+    card(h("code", {}, visible(prefix)), tools,
+      loaded(counted(kind, prefix), all => facts([["With this prefix", count(all.count, "key")]]))),
+    kind === "consistent" && historyOfPrefix(prefix),
+  ];
 }
