@@ -148,8 +148,9 @@ ui: binary
 	@python3 -m tests.ui.stories
 	@python3 -m tests.ui.anywhere
 
-# Managers with the files of a release, with damaged files, and with copies of their files.
+# Mistakes that are taken back. Managers with the files of a release, with damaged files, and with copies of their files.
 copies: binary
+	@python3 -m tests.entries.stories
 	@python3 -m tests.compat.stories
 	@python3 -m tests.robustness.stories
 	@python3 -m tests.robustness.copies

@@ -13,6 +13,7 @@ mod doctor;
 mod entries;
 mod foreign;
 mod help;
+mod history;
 mod keys;
 mod locks;
 mod lookups;
@@ -46,14 +47,15 @@ pub(crate) use access::{
 };
 pub(crate) use address::{Address, Ask};
 pub(crate) use consistent::{
-    CompactArgs, GrantArgs, HistoryArgs, KeepAliveArgs, LeaseArgs, LeaseCommand, LeasesArgs,
-    OneLeaseArgs, ReadConsistent, TxnArgs,
+    CompactArgs, GrantArgs, KeepAliveArgs, LeaseArgs, LeaseCommand, LeasesArgs, OneLeaseArgs,
+    ReadConsistent, TxnArgs,
 };
 pub(crate) use context::{ContextAdd, ContextArgs, ContextCommand};
 pub(crate) use doctor::DoctorArgs;
 pub(crate) use entries::{
     DeleteArgs, Durability, ExportArgs, GetArgs, ImportArgs, ListArgs, PutArgs,
 };
+pub(crate) use history::{HistoryArgs, RevertArgs};
 pub(crate) use keys::{KeysArgs, KeysCommand};
 pub(crate) use locks::{ElectArgs, HoldArgs, LockArgs, LocksArgs};
 pub(crate) use lookups::{EndpointsArgs, TimelineArgs, TopArgs};
@@ -196,7 +198,7 @@ pub(crate) enum Command {
     List(ListArgs),
     /// Prints entries as lines of JSON, for `dui import`.
     Export(ExportArgs),
-    /// Writes the entries that dui, etcd or Consul has exported.
+    /// Writes the entries of an export, a directory, or a JSON or YAML map.
     Import(ImportArgs),
     /// Runs several operations on consistent entries atomically.
     ///
@@ -214,10 +216,10 @@ pub(crate) enum Command {
     ///
     /// Exit code 1 means that a condition was false.
     Txn(TxnArgs),
-    /// Lists the versions of a consistent entry, newest first.
-    ///
-    /// The list goes back to the creation of the entry, unless older revisions were compacted.
+    /// Lists who has changed consistent entries, and when.
     History(HistoryArgs),
+    /// Puts consistent entries back as they were, after it has shown the difference.
+    Revert(RevertArgs),
     /// Grants, renews and ends leases of consistent entries.
     ///
     /// A lease expires if it is not renewed in time. All entries that are attached to the lease are

@@ -127,6 +127,7 @@ async fn dispatch(command: Command) -> Result<u8, Failure> {
         Command::Export(args) => ask::export(args).await,
         Command::Import(args) => ask::import(args).await,
         Command::Txn(args) => return ask::txn(args).await,
+        Command::Revert(args) => ask::revert(args).await,
         Command::History(args) => ask::history(args).await,
         Command::Lease(args) => {
             let endless = matches!(args.command, LeaseCommand::KeepAlive(_));

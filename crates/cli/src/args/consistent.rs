@@ -93,23 +93,6 @@ pub(crate) struct TxnArgs {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct HistoryArgs {
-    #[command(flatten)]
-    pub(crate) ask: Ask,
-    /// Key of the entry.
-    pub(crate) key: String,
-    /// Lists at most this many versions.
-    #[arg(long, value_name = "N", default_value_t = 20, value_parser = number::<usize, 1, { i64::MAX }>)]
-    pub(crate) limit: usize,
-    /// Lists only versions with a lower revision.
-    #[arg(long, value_name = "REVISION", value_parser = number::<u64, 1, { i64::MAX }>)]
-    pub(crate) before: Option<u64>,
-    /// Prints one JSON object per line.
-    #[arg(long)]
-    pub(crate) json: bool,
-}
-
-#[derive(Debug, Args)]
 pub(crate) struct CompactArgs {
     #[command(flatten)]
     pub(crate) ask: Ask,

@@ -139,17 +139,30 @@ pub(crate) struct ExportArgs {
     /// Prints consistent entries, as they are at one revision.
     #[arg(long)]
     pub(crate) consistent: bool,
+    /// Reads this backup or snapshot of etcd, without a cluster. "-" reads it from stdin.
+    #[arg(long, value_name = "BACKUP")]
+    pub(crate) from: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct ImportArgs {
     #[command(flatten)]
     pub(crate) ask: Ask,
-    /// File with the output of `dui export`, `etcdctl get -w json` or `consul kv export`. "-" reads
-    /// it from stdin.
+    /// File with the output of `dui export`, `etcdctl get -w json` or `consul kv export`. Or, with
+    /// --prefix, a JSON or YAML map, or a directory with a file for each key. "-" reads stdin.
     pub(crate) file: PathBuf,
+    /// Puts this text before the names of a map or a directory. The keys of an export must have it.
+    #[arg(long, value_name = "PREFIX")]
+    pub(crate) prefix: Option<String>,
+    /// Makes the consistent entries with the prefix equal to the source: writes what differs, and
+    /// removes what the source lacks.
+    #[arg(long, requires = "prefix", conflicts_with_all = ["ack", "timeout"])]
+    pub(crate) sync: bool,
+    /// Prints the difference, and changes nothing.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
     /// Starts the import at this line number. Use this flag to continue after an error.
-    #[arg(long, value_name = "LINE", default_value_t = 1)]
+    #[arg(long, value_name = "LINE", default_value_t = 1, conflicts_with_all = ["prefix", "sync", "dry_run"])]
     pub(crate) from: u64,
     /// Writes consistent entries. An entry with a ttl gets a lease.
     #[arg(long, conflicts_with_all = ["ack", "timeout"])]

@@ -41,7 +41,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ),
     (
         "Work with consistent entries (see also put --consistent)",
-        &["txn", "history", "lease", "migrate", "compact"],
+        &["txn", "history", "revert", "lease", "migrate", "compact"],
     ),
     (
         "Operate the cluster",
@@ -177,7 +177,11 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "dui list jobs/ --count",
         ],
     ),
-    ("history", &["dui history jobs/7"]),
+    (
+        "history",
+        &["dui history jobs/7", "dui history --prefix jobs/"],
+    ),
+    ("revert", &["dui revert jobs/ --to 10m --dry-run"]),
     (
         "export",
         &["dui export >entries.jsonl", "dui export config/"],

@@ -9,10 +9,12 @@ use dui_client::{
 };
 
 use super::client::client;
+use super::plan::undo_command;
 use super::value::{show, shown};
 use crate::args::{CompactArgs, DeleteArgs, GetArgs, ListArgs, PutArgs, ReadConsistent};
 use crate::failure::Failure;
 use crate::screen::Screen;
+use crate::stderr;
 use crate::table::{Cell, Record, Table};
 use crate::tenure::of_environment;
 use crate::text::Text;
@@ -94,7 +96,20 @@ pub(super) async fn delete(client: &Client, args: &DeleteArgs) -> Result<(), Fai
         1 => "1 entry deleted".into(),
         deleted => format!("{deleted} entries deleted"),
     };
-    screen.answer(args.json, &done, || Text::line(text))
+    screen.answer(args.json, &done, || Text::line(text))?;
+    if !args.json {
+        let (revision, undo) = (
+            done.revision,
+            undo_command(prefix, done.revision.saturating_sub(1)),
+        );
+        stderr::write(
+            Text::line(format!(
+                "dui: that was revision {revision}; to undo it: {undo}"
+            ))
+            .as_str(),
+        );
+    }
+    Ok(())
 }
 
 /// Lists consistent entries. All pages are read at the same revision.
@@ -209,7 +224,7 @@ impl<'a> Entries<'a> {
     }
 }
 
-pub(super) fn unknown(key: &str) -> Failure {
+fn unknown(key: &str) -> Failure {
     Failure::failed(format!(
         "there is no consistent entry '{key}': \"dui list --consistent\" shows them"
     ))

@@ -19,11 +19,12 @@ use super::value::{show, shown};
 use crate::args::{DeleteArgs, Durability, GetArgs, ListArgs, PutArgs};
 use crate::failure::Failure;
 use crate::screen::Screen;
+use crate::stderr;
 use crate::table::{Cell, Table};
 use crate::text::Text;
 use crate::time::{self, Clock};
 
-/// How long a command that has found no shared entry looks for a consistent one, to give a hint.
+/// How long a command for a shared entry looks for a consistent one, to give a hint.
 const HINT_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// Writes a value.
@@ -45,8 +46,22 @@ pub(crate) async fn put(args: PutArgs) -> Result<(), Failure> {
     if let Some(content_type) = args.content_type {
         options = options.content_type(content_type);
     }
-    let written = client(&args.ask)?.put(&args.key, value, &options).await?;
-    report(&written, args.json, "put", &args.times.clock())
+    let client = client(&args.ask)?;
+    let written = client.put(&args.key, value, &options).await?;
+    report(&written, args.json, "put", &args.times.clock())?;
+    // A node says at once whether it has a leader. Without one, a read could wait.
+    let has_twin = async {
+        client.leader().await.is_ok_and(|it| it.is_led())
+            && has_consistent(&client, &args.key).await
+    };
+    if timeout(HINT_WAIT_MAX, has_twin).await == Ok(true) {
+        let hint = format!(
+            "dui: warning: this was a shared entry, and the consistent entry '{}' keeps its value: add --consistent to change that one",
+            args.key
+        );
+        stderr::write(Text::line(hint).as_str());
+    }
+    Ok(())
 }
 
 /// Prints a value, or several values.
@@ -172,10 +187,18 @@ fn report(written: &Written, as_json: bool, what: &str, clock: &Clock) -> Result
     Screen::stdout().answer(as_json, written, text)
 }
 
+async fn has_consistent(client: &Client, key: &str) -> bool {
+    matches!(
+        client
+            .get_consistent(key, &ReadOptions::default().stale())
+            .await,
+        Ok(Some(_))
+    )
+}
+
 async fn unknown(client: &Client, key: &str) -> Failure {
-    let stale = ReadOptions::default().stale();
-    let hint = match timeout(HINT_WAIT_MAX, client.get_consistent(key, &stale)).await {
-        Ok(Ok(Some(_))) => ", but a consistent one: add --consistent",
+    let hint = match timeout(HINT_WAIT_MAX, has_consistent(client, key)).await {
+        Ok(true) => ", but a consistent one: add --consistent",
         _ => ": \"dui list\" shows them",
     };
     Failure::failed(format!("there is no shared entry '{key}'{hint}"))

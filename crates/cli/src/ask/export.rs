@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use dui_client::{Binary, Client, EntryValue, Error};
+use dui_node::kv::Span;
 use serde::Serialize;
 use serde_json::json;
 
@@ -14,9 +15,11 @@ use super::client::client;
 use super::prefix::is_meant;
 use super::progress::Progress;
 use crate::args::ExportArgs;
+use crate::backup::{Contents, contents};
 use crate::etcd_json::{Answer, Kv, Lease, prefix_range};
 use crate::failure::Failure;
 use crate::screen::Screen;
+use crate::stderr;
 use crate::text::Text;
 
 /// The most consistent entries in a page, and the size at which a page aims.
@@ -36,6 +39,8 @@ struct Exported {
     lease: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     ttl_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    flags: Option<u64>,
 }
 
 #[derive(Debug, Serialize)]
@@ -48,7 +53,6 @@ enum Key {
 
 /// Prints the entries.
 pub(crate) async fn export(args: ExportArgs) -> Result<(), Failure> {
-    let client = client(&args.ask)?;
     let screen = Screen::stdout();
     let mut progress = Progress::default();
     let print = |exported: Exported| {
@@ -58,11 +62,76 @@ pub(crate) async fn export(args: ExportArgs) -> Result<(), Failure> {
         }
         Ok(())
     };
-    match args.consistent {
-        true => consistent(&client, &args.prefix, print).await?,
-        false => shared(&client, &args.prefix, print).await?,
+    match (&args.from, args.consistent) {
+        (Some(path), _) => of_backup(&contents(path)?, &args, print)?,
+        (None, true) => consistent(&client(&args.ask)?, &args.prefix, print).await?,
+        (None, false) => shared(&client(&args.ask)?, &args.prefix, print).await?,
     }
     progress.clear();
+    Ok(())
+}
+
+/// An entry gets the time to live that it had left when the backup was made.
+fn of_backup(
+    backup: &Contents,
+    args: &ExportArgs,
+    print: impl FnMut(Exported) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let (store, span) = (&backup.consistent, Span::prefix(args.prefix.as_bytes()));
+    let mut consistent =
+        store
+            .newest(span.keys())
+            .zip(store.pairs(span.keys()))
+            .map(|(record, pair)| {
+                let (lease, flags) = (
+                    record.fields().lease,
+                    Some(pair.flags).filter(|it| *it != 0),
+                );
+                Exported {
+                    key: pair.key.to_vec().into(),
+                    // Beside `flags`, an import takes `value` for Consul's base64.
+                    value: match flags {
+                        Some(_) => EntryValue::Base64(Binary(pair.value.into())),
+                        None => pair.value.to_vec().into(),
+                    },
+                    content_type: None,
+                    lease: (lease != 0).then(|| format!("{lease:016x}")),
+                    ttl_ms: store
+                        .lease_ends_ms(lease)
+                        .map(|end| end.saturating_sub(store.now_ms()).max(1)),
+                    flags,
+                }
+            });
+    let is_wanted = |key: &str| key.starts_with(&args.prefix) && is_meant(&args.prefix, key);
+    let mut shared = backup
+        .shared
+        .iter()
+        .filter(|it| is_wanted(it.key()))
+        .map(|it| Exported {
+            key: Key::Text(it.key().into()),
+            value: it.value().to_vec().into(),
+            content_type: it
+                .content_type()
+                .map(|it| String::from_utf8_lossy(it).into()),
+            lease: None,
+            ttl_ms: it
+                .expires_ms()
+                .map(|end| end.saturating_sub(backup.made_ms).max(1)),
+            flags: None,
+        });
+    let other = match args.consistent {
+        true => consistent
+            .try_for_each(print)
+            .map(|()| shared.next().and(Some("shared entries too: leave out"))),
+        false => shared
+            .try_for_each(print)
+            .map(|()| consistent.next().and(Some("consistent entries too: add"))),
+    };
+    if let Some(other) = other? {
+        stderr::write(&format!(
+            "dui: with this prefix, the backup has {other} --consistent for them\n"
+        ));
+    }
     Ok(())
 }
 
@@ -80,6 +149,7 @@ async fn shared(
                 content_type: entry.content_type,
                 lease: None,
                 ttl_ms: entry.ttl_ms,
+                flags: None,
             })?;
         }
     }
@@ -137,12 +207,19 @@ async fn time_left_ms(client: &Client, id: i64) -> Result<u64, Error> {
 fn exported(kv: Kv, ttl_ms: Option<u64>) -> Exported {
     Exported {
         lease: kv.lease_id(),
-        key: match EntryValue::from(kv.key) {
-            EntryValue::Text(text) => Key::Text(text),
-            EntryValue::Base64(bytes) => Key::Base64(bytes),
-        },
+        key: kv.key.into(),
         value: kv.value.into(),
         content_type: None,
         ttl_ms,
+        flags: None,
+    }
+}
+
+impl From<Vec<u8>> for Key {
+    fn from(key: Vec<u8>) -> Self {
+        match EntryValue::from(key) {
+            EntryValue::Text(text) => Self::Text(text),
+            EntryValue::Base64(bytes) => Self::Base64(bytes),
+        }
     }
 }

@@ -9,6 +9,7 @@ use dui::backup::Title;
 use dui_etcd::{SnapshotContent, SnapshotFile, is_snapshot};
 use dui_node::consensus::backup::{Backup, Loading, is_backup};
 use dui_node::core::Entry;
+use dui_node::kv::Store;
 
 use super::progress::show;
 use crate::bar::Bar;
@@ -25,6 +26,35 @@ pub(super) enum Input {
     Backup(Box<dyn Read + Send>),
     /// What a snapshot of etcd holds, and when its file was written.
     Snapshot(Box<SnapshotContent>, SystemTime),
+}
+
+/// The entries of a file, after all of it was checked.
+pub(crate) struct Contents {
+    pub(crate) consistent: Store,
+    /// Those that were alive, by key.
+    pub(crate) shared: Vec<Entry>,
+    pub(crate) made_ms: u64,
+}
+
+pub(crate) fn contents(path: &Path) -> Result<Contents, Failure> {
+    let (consistent, mut shared, made_ms) = match open(path)? {
+        Input::Snapshot(content, _) => (content.store, Vec::new(), 0),
+        Input::Backup(file) => {
+            let (backup, shared) = load(file, path)?;
+            (
+                backup.state.kv().clone(),
+                shared.unwrap_or_default(),
+                backup.made_ms,
+            )
+        }
+    };
+    shared.retain(|it| it.is_live(made_ms));
+    shared.sort_by(|one, other| one.key().cmp(other.key()));
+    Ok(Contents {
+        consistent,
+        shared,
+        made_ms,
+    })
 }
 
 /// Opens `path`, or stdin for "-". A snapshot is read whole.

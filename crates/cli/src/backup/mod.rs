@@ -1,9 +1,11 @@
 //! Backup: `dui backup` and `dui restore`.
 
+pub(crate) mod command;
 mod input;
 mod progress;
 mod restore;
 mod save;
 
+pub(crate) use input::{Contents, contents};
 pub(crate) use restore::{restore, restore_at};
 pub(crate) use save::backup;

@@ -2,16 +2,22 @@
 //!
 //! `split` finds the records in the file, `record` reads each of them, and `store` writes them in
 //! batches. The import stops at the first record that is not a valid entry.
+//!
+//! A `folder` and a `map` are read `whole` first, and so is each source of `--sync`.
 
 mod arrays;
 mod bounded;
+mod folder;
+mod map;
 mod record;
 mod split;
 mod store;
+mod whole;
 
 use std::fs::File;
 use std::io::{self, Read};
 use std::mem::take;
+use std::path::Path;
 
 use dui::files::text_file::Stream;
 use dui_client::Client;
@@ -21,6 +27,7 @@ use self::split::Pieces;
 use self::store::{Store, bytes_of};
 use super::client::client;
 use super::entries::write_options;
+use super::plan::{Plan, Wanted};
 use super::progress::Progress;
 use crate::args::ImportArgs;
 use crate::failure::Failure;
@@ -28,10 +35,20 @@ use crate::screen::Screen;
 use crate::stderr;
 use crate::text::Text;
 
+/// The line of a record whose source was read whole.
+const NO_LINE: u64 = 0;
+
 /// Reads entries from a file, and writes them to the cluster.
 pub(crate) async fn import(args: ImportArgs) -> Result<(), Failure> {
     let (mut progress, mut losses) = (Progress::default(), Losses::default());
-    let copied = copy(&args, &mut progress, &mut losses).await;
+    let store = match args.consistent || args.sync {
+        true => Store::Consistent,
+        false => Store::Shared(write_options(&args.durability)),
+    };
+    let copied = match args.sync || args.dry_run {
+        true => compare(&args, &store, &mut losses).await,
+        false => copy(&args, &store, &mut progress, &mut losses).await,
+    };
     progress.clear();
     for warning in losses.warnings() {
         stderr::write(Text::line(format!("dui: warning: {warning}")).as_str());
@@ -41,36 +58,72 @@ pub(crate) async fn import(args: ImportArgs) -> Result<(), Failure> {
             "dui: warning: Consul's clients see only consistent entries: import with --consistent for them\n",
         );
     }
+    if args.sync || args.dry_run {
+        return copied;
+    }
     copied?;
     let count = progress.count;
     let entries = if count == 1 { "entry" } else { "entries" };
     Ok(Screen::stdout().print(&Text::line(format!("{count} {entries} imported")))?)
 }
 
+/// Shows what differs. Unless it is a dry run, then writes just that.
+async fn compare(args: &ImportArgs, store: &Store, losses: &mut Losses) -> Result<(), Failure> {
+    if args.sync && args.prefix.as_deref() == Some("") {
+        return Err(Failure::usage(
+            "with an empty prefix, --sync would remove the keys of every other program: name one, such as shop/",
+        ));
+    }
+    let (client, records) = (client(&args.ask)?, whole::read(args, store, losses)?);
+    let wanted = Wanted::from_iter(records.into_iter().map(|it| whole::wanted(it, args)));
+    if args.sync && wanted.is_empty() {
+        return Err(Failure::failed(
+            "the source has no entry, so nothing was changed: to remove all, use \"dui delete --prefix PREFIX --consistent\"",
+        ));
+    }
+    let prefix = args.prefix.as_deref().unwrap_or_default();
+    let plan = match store {
+        Store::Consistent => Plan::new(&client, prefix, wanted, args.sync).await?,
+        Store::Shared(_) => Plan::of_shared(&client, prefix, wanted).await?,
+    };
+    if args.dry_run || plan.is_empty() {
+        return Ok(plan.show(true)?);
+    }
+    // Values can be secrets, and this runs in pipelines that keep their logs.
+    plan.show(false).map_err(Plan::unseen)?;
+    plan.apply(&client, "repeat the command").await
+}
+
+fn open(path: &Path) -> io::Result<Stream<Box<dyn Read>>> {
+    Stream::new(match path == "-" {
+        true => Box::new(io::stdin()),
+        false => Box::new(File::open(path)?),
+    })
+}
+
 async fn copy(
     args: &ImportArgs,
+    store: &Store,
     progress: &mut Progress,
     losses: &mut Losses,
 ) -> Result<(), Failure> {
     let name = args.file.display().to_string();
     let failed = |error| Failure::failed(format!("cannot read {name}: {error}"));
-    let file: Box<dyn Read> = match name.as_str() {
-        "-" => Box::new(io::stdin()),
-        _ => Box::new(File::open(&args.file).map_err(failed)?),
-    };
-    let store = match args.consistent {
-        true => Store::Consistent,
-        false => Store::Shared(write_options(&args.durability)),
-    };
     let mut batch = Batch {
         client: client(&args.ask)?,
-        store: &store,
+        store,
         records: Vec::new(),
         lines: Vec::new(),
         bytes: 0,
         progress,
     };
-    let text = Stream::new(file).map_err(failed)?;
+    if args.from <= 1 && whole::is_needed(args) {
+        for record in whole::read(args, store, losses)? {
+            batch.add(NO_LINE, record).await?;
+        }
+        return batch.write().await;
+    }
+    let text = open(&args.file).map_err(failed)?;
     let mut pieces = arrays::Arrays::new(Pieces::new(text, store.record_bytes_max()));
     while let Some(piece) = pieces.next().map_err(failed)? {
         losses.has_doubt = pieces.has_doubt;
@@ -135,9 +188,13 @@ impl Batch<'_> {
 /// Adds a hint to an error message. The hint tells the user to resume the import at `line`. The
 /// resumed import might write some entries a second time, which is harmless.
 fn unfinished(Failure { code, text }: Failure, line: u64) -> Failure {
-    let text = format!(
-        "{text}\nall lines before {line} are imported: fix the cause, then continue with --from \
-         {line}"
-    );
+    let text = match line {
+        NO_LINE => {
+            format!("{text}\nsome entries may be imported: fix the cause, then repeat the command")
+        }
+        _ => format!(
+            "{text}\nall lines before {line} are imported: fix the cause, then continue with --from {line}"
+        ),
+    };
     Failure { code, text }
 }

@@ -60,6 +60,8 @@ pub(super) struct Record {
     pub(super) ttl_ms: Option<u64>,
     /// The id of the entry's lease. It is set only together with `ttl_ms`.
     pub(super) lease: Option<i64>,
+    /// Whether it has a time to live or had a lease.
+    pub(super) expires: bool,
     /// Only in a record of Consul.
     pub(super) flags: Option<u64>,
 }
@@ -73,9 +75,9 @@ pub(super) struct Losses {
     pub(super) has_doubt: bool,
     fields: BTreeSet<String>,
     /// The number of entries that had a lease, but no time to live.
-    leases: u64,
+    pub(super) leases: u64,
     /// Whether etcd had more keys than it has printed.
-    more: bool,
+    pub(super) more: bool,
 }
 
 impl Losses {
@@ -176,6 +178,7 @@ pub(super) fn parse(piece: &Piece, losses: &mut Losses) -> Result<Option<Record>
         content_type: fields.content_type,
         ttl_ms,
         lease: ttl_ms.and(lease),
+        expires: ttl_ms.is_some() || lease.is_some(),
     }))
 }
 
@@ -215,7 +218,9 @@ impl Fields {
             (Some(_), Some(_)) => return Err("it has both `key` and `key_base64`".into()),
             (Some(text), None) => bytes("key", text, encoder.filter(|_| of_etcd))?,
             (None, Some(Binary(key))) => key,
-            (None, None) => return Err("missing field `key`".into()),
+            (None, None) => {
+                return Err("missing field `key` (a map of settings needs --prefix)".into());
+            }
         };
         let value = match (self.value.take(), self.value_base64.take()) {
             (Some(_), Some(_)) => return Err("it has both `value` and `value_base64`".into()),
