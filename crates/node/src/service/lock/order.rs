@@ -46,7 +46,10 @@ impl Order {
     pub(super) fn sorted<'a>(found: impl Iterator<Item = &'a Record>, revision: i64) -> Self {
         Self {
             revision,
-            places: found.map(|place| (rank(place), place.clone())).collect(),
+            places: found
+                .filter(|it| is_place(it))
+                .map(|place| (rank(place), place.clone()))
+                .collect(),
         }
     }
 
@@ -86,6 +89,7 @@ impl Order {
     /// `before` is `None`, this function scans the whole queue for the key.
     pub(crate) fn apply(&mut self, change: &Record, before: Option<&Record>) {
         match (change.is_deletion(), before) {
+            _ if !is_place(change) => {}
             (false, _) => drop(self.places.insert(rank(change), change.clone())),
             (true, Some(deleted)) => drop(self.places.remove(&rank(deleted))),
             (true, None) => self.places.retain(|(_, key), _| key != change.key()),
@@ -102,6 +106,12 @@ impl Drop for Order {
             runtime.spawn_blocking(move || drop(places));
         }
     }
+}
+
+/// The record of the job `jobs/nightly` lasts for weeks, and must not hold the lock `jobs`. The key
+/// of a client ends with its lease.
+fn is_place(record: &Record) -> bool {
+    !record.key().ends_with(b".runs")
 }
 
 fn rank(place: &Record) -> (i64, Vec<u8>) {
