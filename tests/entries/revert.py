@@ -18,7 +18,7 @@ GROWTH_MAX = 15
 
 
 def start(shop, *words):
-    argv = shop.town.argv(shop.host, *words, env=[f"DUI_TOKEN={shop.town.token}"])
+    argv = shop.town.argv(shop.host, *words, env=[f"DUI_TOKEN={shop.town.token}", f"TMPDIR={shop.town.show.dir}"])
     return subprocess.Popen(shop.host.inside(*argv), stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
 
 

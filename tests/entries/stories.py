@@ -5,6 +5,7 @@
 
 import json
 import os
+import pathlib
 import pty
 import random
 import re
@@ -71,7 +72,7 @@ class Mistakes(Story):
         self.fails("add --yes", self.here, *undo)
         for pattern, prefix, to in [("future", "shop/", 2**50), ("future", "shop/", "2999-01-01T00:00Z"),
                                     ("zone", "shop/", "2020-01-01 10:00"), ("zone", "shop/", "09:30:00"),
-                                    ("empty prefix", "", 1)]:
+                                    ("empty prefix", "", 1), ("no entry at that time", "shop/", "1d")]:
             self.fails(pattern, self.here, "revert", prefix, "--to", to, "--yes")
         self.assertEqual(shop.count(), 0)
         redo = shlex.split(self.dui(*undo, "--yes").split("to undo it: dui")[1])
@@ -97,6 +98,12 @@ class Mistakes(Story):
         shop.ask("PUT", f"/v1/kv/shop/semaphore/.lock?flags={0xe0f69a2baa414de0}", b"{}")
         self.assertIn("nothing to change; 3 left alone", self.dui("revert", "shop/", "--from", backup))
 
+    def test_the_record_of_a_job_blocks_no_lock_above_it(self):
+        self.alone()
+        self.dui("lock", "jobs/nightly", "--cooldown", "1s", "--", "true")
+        for wait in "20s", "0s":
+            self.dui("lock", "jobs", "--wait", wait, "--", "true")
+
     def test_a_change_after_the_question_stays(self):
         shop = self.alone()
         for flags in 0, 7:
@@ -114,7 +121,10 @@ class Mistakes(Story):
                 told = revert.communicate(timeout=PATIENCE)[1]
             self.assertRegex(told, "app@.* has changed 'shop/many/0000150'.*\n.*128 of 200 changes")
             self.assertEqual((revert.returncode, self.values()["shop/many/0000150"]), (1, "theirs"))
-            self.assertIn("71 to add, 1 to change", self.dui(*words, "--yes"))
+            saved = pathlib.Path(re.search(r"dui import --consistent (\S+)\)", told)[1])
+            self.addCleanup(saved.unlink)
+            self.assertEqual(saved.stat().st_mode & 0o077, 0)
+            self.dui(*(("import", "--consistent", saved) if flags else (*words, "--yes")))
             self.assertEqual(shop.state()[1], before)
 
     def test_a_sync_writes_only_the_difference_and_only_of_a_sound_source(self):
@@ -139,15 +149,17 @@ class Mistakes(Story):
                      file("c.json", '{"on": "no", "db": {"v": 1.10, "motd": "é\\n"}}', "utf-8-sig"),
                      file("d.jsonl", self.dui("export", "--consistent", "shop/"))]:
             self.assertIn("nothing to change", self.dui(*sync, same))
-        (folder / "tree/link").symlink_to(folder / "a.yml")
+        (folder / "tree/link").symlink_to(".git/HEAD")
+        file("other/a", "").with_name("link").symlink_to(folder / "a.yml")
         for why, bad in [("line 2", file("e", '{"key":"shop/a","value":"1"}\n{"key":"shop/b",\n')),
                          ("does not begin", file("f", '{"key":"other","value":"1"}')),
                          ("no entry", file("g.yaml", "# nothing\n")), ("no entry", file("h.json", "{}")),
                          ("line 1", file("i.json", "404: Not Found")), ("leads out", folder / "tree"),
+                         ("leads out", folder / "other"), ("'shop/lock' has a lease", file("k.yml", "lock: x")),
                          ("twice", file("j.yaml", "a/b: 1\na: {b: 2}"))]:
             self.fails(why, self.here, *sync, bad)
         self.fails("empty prefix", self.here, *sync[:-1], "", folder / "a.yml")
-        self.fails("--prefix shop/", self.here, *sync[:-1], "shop", folder / "a.yml")
+        self.fails("--prefix shop/", self.here, *sync[:-1], "shop", folder / "d.jsonl")
         self.assertEqual(shop.state()[0], first[0] + 1)
         large = file("large.json", json.dumps({f"z{number}": "v" * 600_000 for number in range(4)}))
         told = self.town.attempt(self.here, *sync, large).stderr

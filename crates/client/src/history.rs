@@ -41,8 +41,7 @@ pub struct PastVersion {
     pub cause: Option<String>,
     /// Consul's flags, in decimal digits. `null`: unknown.
     pub flags: Option<String>,
-    /// Whether it has a lease, is a part of a lock of Consul, or records the runs of a job. Do not
-    /// put such a version back.
+    /// Whether it has a lease, or is a part of a lock of Consul. Do not put such a version back.
     pub held: bool,
 }
 

@@ -4,7 +4,6 @@ use axum::extract::State;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use dui_client::history::{HistoryPage, PastVersion};
-use dui_client::runs::{Runs, SUFFIX};
 use dui_client::{Binary, Code, ConsistentEntry, Problem, parse_duration, rfc3339};
 use dui_kv::history::{Ask, Cause, Gap, LIMIT_MAX, Moment, Page, Version};
 use serde::Deserialize;
@@ -126,13 +125,16 @@ fn explain(page: &Page) -> (Code, String) {
     let Page {
         oldest, revision, ..
     } = page;
-    let times = page.oldest_ms.map_or("has no times".into(), |it| {
+    let times = page.oldest_ms.map_or("it has no times".into(), |it| {
         format!("its times to {}", rfc3339(it))
     });
-    let past = format!(
-        "the history reaches back only to revision {oldest}, and {times}: choose a revision of \
-         \"dui history\", or use an older backup with \"dui revert --from BACKUP\""
-    );
+    let past = match oldest {
+        1 => "the older changes have no times: choose a revision of \"dui history\"".into(),
+        _ => format!(
+            "the history reaches back only to revision {oldest}, and {times}: choose a revision of \
+             \"dui history\", or use an older backup with \"dui revert --from BACKUP\""
+        ),
+    };
     let future = format!("that is in the future: the newest revision is {revision}");
     let clocks = "a leader's clock was wrong, so later changes have earlier times: choose a \
                   revision of \"dui history\"";
@@ -165,11 +167,6 @@ fn version(it: Version) -> PastVersion {
         by: Some(it.caller).filter(|it| !it.is_empty()),
         cause: it.at_ms.map(|_| cause.into()),
         flags: it.flags.map(|it| it.to_string()),
-        held: it.is_held || is_record_of_runs(&it.key, &it.value),
+        held: it.is_held,
     }
-}
-
-/// A revert must not say that a job has not run.
-fn is_record_of_runs(key: &[u8], value: &[u8]) -> bool {
-    key.ends_with(SUFFIX.as_bytes()) && Runs::parse(value).is_some()
 }

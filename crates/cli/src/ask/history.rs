@@ -77,9 +77,7 @@ pub(crate) async fn history(args: HistoryArgs) -> Result<(), Failure> {
         page.cursor.is_some() || !page.versions.is_empty(),
         compacted,
     ) {
-        (true, _) if !args.json => {
-            stderr::write("dui: there are more changes: use --limit or --before\n")
-        }
+        (true, _) if !args.json => stderr::write("dui: there are more changes: raise --limit\n"),
         (false, Some(compacted)) => stderr::write(&format!("dui: {compacted}\n")),
         _ => {}
     }

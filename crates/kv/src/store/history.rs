@@ -97,6 +97,8 @@ impl Store {
             Some(next) => next.stamp().map(|it| (it.old_flags, it.was_held)),
             None => Some((pair.flags, pair.session != 0)),
         };
+        // Without a stamp, only the name tells. Consul's clients refuse a lock that lacks its flags.
+        let seems_lock = self.has_consul() && fields.key.ends_with(b"lock");
         Version {
             key: pair.key,
             value: pair.value,
@@ -105,7 +107,8 @@ impl Store {
             version: fields.version,
             lease: fields.lease,
             flags: of_consul.map(|it| it.0),
-            is_held: fields.lease != 0 || of_consul.is_some_and(|it| it.1 || marks_a_lock(it.0)),
+            is_held: fields.lease != 0
+                || of_consul.map_or(seems_lock, |it| it.1 || marks_a_lock(it.0)),
             at_ms: stamp.as_ref().map(|it| it.at_ms),
             cause: stamp.as_ref().map_or(0, |it| it.cause.into()),
             caller: stamp.map(|it| it.caller(&self.callers)).unwrap_or_default(),

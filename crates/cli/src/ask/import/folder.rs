@@ -22,10 +22,15 @@ pub(super) fn read(root: &Path, is_consistent: bool) -> Result<Pairs, String> {
         let failed = |why: io::Error| format!("'{key}': {why}");
         let path = root.join(&key).canonicalize().map_err(failed)?;
         let kind = fs::metadata(&path).map_err(failed)?.file_type();
-        if !path.starts_with(&root) {
+        // Kubernetes links the files of a volume into a directory whose name begins with two dots.
+        let is_hidden = |name: &[u8]| name.starts_with(b".") && !name.starts_with(b"..");
+        if !path
+            .strip_prefix(&root)
+            .is_ok_and(|it| !it.iter().any(|it| is_hidden(it.as_encoded_bytes())))
+        {
             // A commit must not publish the files of the host that imports it.
             return Err(format!(
-                "the link '{key}' leads out of the directory: copy its file"
+                "the link '{key}' leads out of the directory, or to a hidden name: copy its file"
             ));
         } else if key.matches('/').count() >= DEPTH_MAX {
             return Err(format!(
@@ -66,5 +71,10 @@ fn clean_text(bytes: &[u8]) -> Option<String> {
     let is_text = text
         .chars()
         .all(|it| !it.is_control() || it.is_ascii_whitespace());
+    // Most pairs of random bytes are valid UTF-16, but hardly one is ASCII.
+    let is_text = is_text
+        && (text.is_empty()
+            || str::from_utf8(bytes).is_ok()
+            || text.contains(|it: char| it.is_ascii()));
     is_text.then(|| text.replace("\r\n", "\n"))
 }

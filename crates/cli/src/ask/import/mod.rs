@@ -33,7 +33,7 @@ use crate::args::ImportArgs;
 use crate::failure::Failure;
 use crate::screen::Screen;
 use crate::stderr;
-use crate::text::Text;
+use crate::text::{Text, escape};
 
 /// The line of a record whose source was read whole.
 const NO_LINE: u64 = 0;
@@ -62,6 +62,11 @@ pub(crate) async fn import(args: ImportArgs) -> Result<(), Failure> {
         return copied;
     }
     copied?;
+    if !args.consistent && whole::is_needed(&args) {
+        stderr::write(
+            "dui: these are shared entries: --consistent and --sync write consistent ones\n",
+        );
+    }
     let count = progress.count;
     let entries = if count == 1 { "entry" } else { "entries" };
     Ok(Screen::stdout().print(&Text::line(format!("{count} {entries} imported")))?)
@@ -86,6 +91,12 @@ async fn compare(args: &ImportArgs, store: &Store, losses: &mut Losses) -> Resul
         Store::Consistent => Plan::new(&client, prefix, wanted, args.sync).await?,
         Store::Shared(_) => Plan::of_shared(&client, prefix, wanted).await?,
     };
+    if let Some(key) = plan.blocked() {
+        let key = escape(&String::from_utf8_lossy(key));
+        return Err(Failure::failed(format!(
+            "'{key}' has a lease or a lock, so nothing was changed: delete it, or take it out of the source"
+        )));
+    }
     if args.dry_run || plan.is_empty() {
         return Ok(plan.show(true)?);
     }

@@ -61,6 +61,12 @@ pub(super) fn too_large() -> String {
 
 fn records(args: &ImportArgs, store: &Store, losses: &mut Losses) -> Result<Vec<Record>, String> {
     let (path, prefix) = (&*args.file, args.prefix.as_deref().unwrap_or_default());
+    let is_open = prefix.ends_with(char::is_alphanumeric);
+    if is_open && args.sync {
+        return Err(format!(
+            "--sync would also remove keys such as '{prefix}2/a': use --prefix {prefix}/"
+        ));
+    }
     let pairs = if is_folder(path) {
         folder::read(path, matches!(store, Store::Consistent))?
     } else {
@@ -77,20 +83,16 @@ fn records(args: &ImportArgs, store: &Store, losses: &mut Losses) -> Result<Vec<
             Some('{') if is_export(text) => return of_export(text, args, store, losses),
             _ if is_yaml(path) => map::of_yaml(text)?,
             // The same command without `--dry-run` takes it for an export, too.
-            _ if args.prefix.is_none() => return of_export(text, args, store, losses),
+            _ if args.prefix.is_none() || path.extension().is_some_and(|it| it == "jsonl") => {
+                return of_export(text, args, store, losses);
+            }
             Some('{') => map::of_json(text)?,
             // An error message in place of the JSON could well be valid YAML.
-            Some(_)
-                if path
-                    .extension()
-                    .is_some_and(|it| it == "json" || it == "jsonl") =>
-            {
-                map::of_json(text)?
-            }
+            Some(_) if path.extension().is_some_and(|it| it == "json") => map::of_json(text)?,
             _ => map::of_yaml(text)?,
         }
     };
-    if prefix.ends_with(char::is_alphanumeric) {
+    if is_open {
         return Err(format!(
             "its names would run into the prefix: use --prefix {prefix}/"
         ));

@@ -37,6 +37,12 @@ pub(in crate::ask) fn undo_command(prefix: &str, revision: u64) -> String {
 }
 
 impl Plan {
+    /// Whether it fits into one transaction of a node with the usual limits.
+    pub(in crate::ask) fn is_small(&self) -> bool {
+        self.is_empty()
+            || batch(&self.edits, Limits::default().operations()).len() == self.edits.len()
+    }
+
     /// `again` says how to go on after an interruption.
     pub(in crate::ask) async fn apply(&self, client: &Client, again: &str) -> Result<(), Failure> {
         let (all, usual) = (self.edits.len(), Limits::default().operations());
@@ -45,7 +51,7 @@ impl Plan {
             undo_command(&self.prefix, self.revision)
         ));
         // After `kill -9`, nothing more can be said.
-        if batch(&self.edits, usual).len() < all {
+        if !self.is_small() {
             stderr::write(&format!("dui: if this is interrupted, {again}; {undo}\n"));
         }
         // A node may allow more operations than usual.

@@ -42,8 +42,8 @@ pub(super) struct Plan {
     revision: u64,
     /// By key.
     edits: Vec<Edit>,
-    /// How many keys differ, but are or were held.
-    held: usize,
+    /// The keys that differ, but are or were held.
+    held: Vec<Edit>,
 }
 
 impl Plan {
@@ -106,6 +106,18 @@ impl Plan {
         self.edits.is_empty()
     }
 
+    pub(super) fn puts(&self) -> impl Iterator<Item = (&[u8], &Content)> {
+        self.edits
+            .iter()
+            .filter_map(|it| Some((&*it.key, it.new.as_ref()?)))
+    }
+
+    /// A key that cannot get its wanted value, because a program holds it now.
+    pub(super) fn blocked(&self) -> Option<&[u8]> {
+        let is_wanted = |it: &&Edit| it.new.as_ref().is_some_and(|it| !it.is_held);
+        self.held.iter().find(is_wanted).map(|it| &*it.key)
+    }
+
     fn with_new(mut self, wanted: Wanted) -> Self {
         for (key, new) in wanted {
             self.add(key, 0, None, Some(new));
@@ -125,7 +137,7 @@ impl Plan {
             return;
         }
         match edit.old.iter().chain(&edit.new).any(|it| it.is_held) {
-            true => self.held += 1,
+            true => self.held.push(edit),
             false => self.edits.push(edit),
         }
     }

@@ -1,4 +1,5 @@
-//! Show: prints a plan, with one mark for each key: `+` is added, `~` changed and `-` removed.
+//! Show: prints a plan, with one mark for each key: `+` is added, `~` changed, `-` removed, and `=`
+//! left alone.
 
 use std::io;
 
@@ -16,6 +17,11 @@ impl Plan {
         for edits in self.edits.chunks(EDITS_IN_A_WRITE) {
             screen.print(&edits.iter().map(|it| it.text(with_values)).collect())?;
         }
+        let held = self
+            .held
+            .iter()
+            .map(|it| format!("= {}", String::from_utf8_lossy(&it.key)));
+        screen.print(&held.map(Text::line).collect())?;
         let count = |mark| self.edits.iter().filter(|it| it.mark() == mark).count();
         let sum = match ['+', '~', '-'].map(count) {
             [0, 0, 0] => "nothing to change".into(),
@@ -23,7 +29,7 @@ impl Plan {
                 format!("{added} to add, {changed} to change, {removed} to remove")
             }
         };
-        screen.print(&Text::line(match self.held {
+        screen.print(&Text::line(match self.held.len() {
             0 => sum,
             held => format!("{sum}; {held} left alone, because of a lease or a lock"),
         }))
