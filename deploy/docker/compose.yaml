@@ -50,6 +50,8 @@ x-manager: &manager
   DUI_DATA_DIR: /data
   # This quota needs 8 GiB of disk for each manager, and the memory limit above: see docs/production.md.
   DUI_QUOTA_BYTES: 2GiB
+  # Taken from the environment. "true" lets you take an upgrade back: see docs/upgrade.md.
+  DUI_HOLD_VERSION:
 
 services:
   m1:

@@ -51,6 +51,8 @@ services:
       DUI_DATA_DIR: /data
       # This quota needs 8 GiB of disk, and the memory limit below: see docs/production.md.
       DUI_QUOTA_BYTES: 2GiB
+      # Taken from the environment. "true" lets you take an upgrade back: see docs/upgrade.md.
+      DUI_HOLD_VERSION:
     volumes: ["data:/data"]
     deploy:
       mode: global

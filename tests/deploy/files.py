@@ -139,6 +139,10 @@ class Chart(unittest.TestCase):
         found = settings(pod(chart, "StatefulSet", "dui-manager"))
         self.assertEqual(found["DUI_QUOTA_BYTES"], "536870912")
 
+    def test_the_managers_can_hold_the_cluster_version(self) -> None:
+        chart = objects(settings={"DUI_HOLD_VERSION": True})
+        self.assertEqual(settings(pod(chart, "StatefulSet", "dui-manager"))["DUI_HOLD_VERSION"], "true")
+
     def test_settings_cannot_make_a_stop_longer_than_the_grace_period(self):
         for name in "DUI_DRAIN", "DUI_LEAVE_TIMEOUT":
             with self.assertRaisesRegex(charts.Refused, f"settings.{name} .* Set stop.drain or stop.leave"):

@@ -18,6 +18,7 @@ from tests.joining.clocks import Clocks  # noqa: F401
 from tests.joining.costs import Costs  # noqa: F401
 from tests.joining.credentials import Credentials  # noqa: F401
 from tests.joining.jobs import Jobs  # noqa: F401
+from tests.joining.offsite import Offsite  # noqa: F401
 from tests.joining.prepared import Prepared  # noqa: F401
 from tests.joining.restores import Restores  # noqa: F401
 from tests.joining.returns import Returns  # noqa: F401

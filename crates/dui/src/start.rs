@@ -162,6 +162,9 @@ fn tune(node: &Handle, config: &Config) {
     if let Some(role) = config.forwarded_role {
         node.set_forwarded_role(role);
     }
+    if config.hold_version {
+        node.hold_version();
+    }
 }
 
 /// The discovery providers, in the form that `--discovery` accepts.

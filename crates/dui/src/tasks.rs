@@ -39,6 +39,10 @@ pub(crate) fn spawn(config: &Config, node: &Handle, http: &mut Guarded) -> JoinS
     }
     let mut backups = JoinSet::new();
     if let Some(schedule) = Schedule::of(config) {
+        if let Some(command) = config.backup_command.clone() {
+            let work = |duty| command.follow(schedule.newest(), config.backup_interval, duty);
+            backups.spawn(node.backup_command_duty().tend(work).run());
+        }
         let work = |duty| schedule.run(node.clone(), duty, http.backup_metrics());
         backups.spawn(node.backup_duty().tend(work).run());
     }

@@ -62,6 +62,8 @@ pub enum CopyBug {
     NervousLeader,
     /// A leader takes the refusals of its probes for progress.
     ProbingLeader,
+    /// A leader raises the version although another manager holds it.
+    IgnoredHold,
 }
 
 impl CopyBug {

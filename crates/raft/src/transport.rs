@@ -34,4 +34,11 @@ pub type ResponseFuture = Pin<Box<dyn Future<Output = Result<Vec<u8>, Unreached>
 pub trait Transport: Send + Sync + 'static {
     /// Sends a request to `to`. Only the node with this id can respond.
     fn call(&self, to: NodeId, lane: Lane, call: Vec<u8>, timeout: Duration) -> ResponseFuture;
+
+    /// Whether the manager at this end asks that the cluster version stays as it is. A group must
+    /// know that before its first response.
+    #[doc(hidden)]
+    fn holds_version(&self) -> bool {
+        false
+    }
 }

@@ -75,6 +75,7 @@ stop:
 
 # More settings of `dui run`, as variables. Example: DUI_LOG_FORMAT: json.
 # The chart refuses DUI_DRAIN and DUI_LEAVE_TIMEOUT here. Set them in `stop`.
+# DUI_HOLD_VERSION: true lets you take an upgrade back: see docs/upgrade.md.
 settings: {}
 
 # The HTTP API for other pods. They need a token, see docs/security.md.

@@ -23,7 +23,7 @@ pub(super) fn openings<'a>(settings: impl Iterator<Item = (&'a str, &'a str, &'a
                 .split(',')
                 .filter_map(|it| it.trim().strip_prefix("file:"))
                 .collect(),
-            _ if name == "handler" => text
+            "COMMAND" => text
                 .split_whitespace()
                 .filter(|it| it.starts_with('/'))
                 .collect(),

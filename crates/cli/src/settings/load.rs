@@ -22,6 +22,7 @@ use super::source::{Raw, Source};
 use super::table::{Setting, Settings, TABLE};
 use super::value::Shape;
 use super::{file, home, unknown};
+use crate::backup;
 
 /// The settings that were given as flags. The parser of the command line has
 /// already checked them.
@@ -279,6 +280,12 @@ pub(crate) fn load(
     let mut config = settings.config().instances(instances.clone());
     if let Some(key) = &key {
         config = config.key(key);
+    }
+    if let Some(script) = settings.backup_command.value.clone() {
+        if let Some(reason) = backup::command::refusal() {
+            return Err(vec![reason.into()]);
+        }
+        config = config.backup_command(script, backup::command::run);
     }
     config = match &flags.1 {
         Way::Run => config,

@@ -44,7 +44,7 @@ pub(crate) fn print(loaded: &Loaded, keys: &Keyring) -> String {
 pub(crate) fn for_report(loaded: &Loaded) -> String {
     let line = |setting: &Setting| {
         let (text, source) = loaded.raw.text(setting.name);
-        let is_private = setting.name == "handler" && !text.is_empty();
+        let is_private = setting.placeholder == "COMMAND" && !text.is_empty();
         format!(
             "{}  # {source}\n",
             assignment(setting, if is_private { "…" } else { text })

@@ -236,6 +236,15 @@ settings! {
     "backup-keep" backup_keep: NonZeroU32 = "24", "N" => backup_keep,
         "How many backups of the current cluster stay in --backup-dir. The node removes older \
          ones after it has saved a new one.";
+    "backup-command" backup_command: Option<String> = "", "COMMAND",
+        "Shell command that runs after each backup in --backup-dir, with the path of the file in \
+         DUI_BACKUP_FILE. Use it to copy the file to another place. It may take one \
+         --backup-interval, but at least a minute. If it fails, the node reports a condition and \
+         tries again.";
+    "hold-version" hold_version: bool = "false", "" => hold_version,
+        "Keeps the cluster version from rising, so that an upgrade can be taken back. Set it on \
+         all managers, and restart them without it to finish the upgrade. It has no effect on a \
+         worker, on a new cluster, or below cluster version 3.";
     "shared-memory" shared_memory: Size = "256MiB", "SIZE" => shared_memory,
         "Memory limit for shared entries. Above the limit, writes fail with status 507. Every \
          node stores all entries, so use the same value on all nodes.";

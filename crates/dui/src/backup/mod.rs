@@ -1,5 +1,6 @@
 //! Backup: the backups that a node makes by itself.
 
+pub(crate) mod command;
 pub(crate) mod schedule;
 mod title;
 

@@ -22,6 +22,7 @@ use futures_util::StreamExt;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
+use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
@@ -30,7 +31,7 @@ use crate::config::Config;
 use crate::files::save::Draft;
 
 /// The longest pause after a backup has failed.
-const RETRY: Duration = Duration::from_secs(30);
+pub(super) const RETRY: Duration = Duration::from_secs(30);
 /// A backup that takes longer than this, or than its interval, counts as failing until it ends.
 const TURN_MAX: Duration = Duration::from_secs(600);
 /// The longest wait for the next piece. The leader encodes the state twice before the first one.
@@ -50,6 +51,8 @@ pub(crate) struct Schedule {
     /// The files that were seen before their time. They do not count when that time comes either,
     /// because their data is older than their names say. Each has the moment at which it comes.
     future: BTreeMap<Saved, Instant>,
+    /// The newest complete backup of the current cluster.
+    newest: watch::Sender<PathBuf>,
 }
 
 /// A backup in the directory.
@@ -67,7 +70,13 @@ impl Schedule {
             every: config.backup_interval,
             keep: config.backup_keep.get() as usize,
             future: BTreeMap::new(),
+            newest: watch::Sender::default(),
         })
+    }
+
+    /// Changes with each new backup, and when the node has found a fresh one at its start.
+    pub(crate) fn newest(&self) -> watch::Receiver<PathBuf> {
+        self.newest.subscribe()
     }
 
     /// Makes backups for ever. `note` gets the time of the newest, and the number of failures.
@@ -121,6 +130,7 @@ impl Schedule {
             self.counts(it, &cluster) && it.made.elapsed().is_ok_and(|age| age < self.every)
         };
         if let Some(fresh) = saved.iter().rfind(is_fresh) {
+            self.announce(fresh);
             return Ok(fresh.made);
         }
         let made = SystemTime::now();
@@ -131,8 +141,16 @@ impl Schedule {
             target: "dui", event = "backup_saved", file = %path.display(), bytes = title.bytes,
             revision = title.entries_revision(),
         );
+        self.announce(&new);
         self.apart(move |this| this.prune(&new)).await?;
         Ok(made)
+    }
+
+    fn announce(&self, saved: &Saved) {
+        let path = self.dir.join(saved.name());
+        if *self.newest.borrow() != path {
+            self.newest.send_replace(path);
+        }
     }
 
     fn is_ahead(&self, saved: &Saved) -> bool {
@@ -310,6 +328,7 @@ mod tests {
             every: Duration::ZERO,
             keep: 2,
             future: BTreeMap::new(),
+            newest: watch::Sender::default(),
         };
         schedule.prune(&Saved::named(new).unwrap()).unwrap();
         let left = fs::read_dir(dir.path()).unwrap();
@@ -332,6 +351,7 @@ mod tests {
             every: Duration::from_secs(3_600),
             keep: 2,
             future: [(reached.clone(), now), (real.clone(), now)].into(),
+            newest: watch::Sender::default(),
         };
         let all = [reached, real, ahead];
         schedule.note_future(&all);

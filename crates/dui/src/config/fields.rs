@@ -15,6 +15,7 @@ use dui_services::catalog::{Definition, Subnet};
 
 #[cfg(feature = "http")]
 use super::http::HttpConfig;
+use crate::backup::command::BackupCommand;
 
 /// The file in the data directory of a host that `dui init` or `dui join` has set up.
 pub(crate) const HOST_FILE: &str = "host.papers";
@@ -51,6 +52,8 @@ pub struct Config {
     pub(crate) backup_dir: Option<PathBuf>,
     pub(crate) backup_interval: Duration,
     pub(crate) backup_keep: NonZeroU32,
+    pub(crate) backup_command: Option<BackupCommand>,
+    pub(crate) hold_version: bool,
     pub(crate) instances: Vec<Definition>,
     pub(crate) check_subnets: Vec<Subnet>,
     pub(crate) datacenter: String,
@@ -97,6 +100,8 @@ impl Default for Config {
             backup_dir: None,
             backup_interval: Duration::from_hours(1),
             backup_keep: NonZeroU32::new(24).expect("it is not 0"),
+            backup_command: None,
+            hold_version: false,
             instances: Vec::new(),
             check_subnets: Vec::new(),
             datacenter: "dc1".into(),
@@ -133,7 +138,14 @@ impl Config {
         let lacks_zone =
             self.leader_zone.is_some() && self.zone.is_none() && self.node.role == Role::Manager;
         let lacks_zone = lacks_zone.then(|| "a manager with --leader-zone needs --zone too".into());
-        let problems = self.problems.values().cloned().chain(lacks_zone);
+        let lacks_dir = self.backup_command.is_some() && self.backup_dir.is_none();
+        let lacks_dir = lacks_dir.then(|| "--backup-command needs --backup-dir too".into());
+        let problems = self
+            .problems
+            .values()
+            .cloned()
+            .chain(lacks_zone)
+            .chain(lacks_dir);
         #[cfg(feature = "http")]
         let problems = problems.chain(
             self.http

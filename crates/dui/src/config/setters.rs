@@ -272,6 +272,13 @@ impl Config {
         self.within("request-memory", bytes, allowed::MEMORY_BYTES)
     }
 
+    /// Keeps the cluster version from rising, so that the managers can return to the previous
+    /// release. It has no effect on a worker, on a new cluster, or below cluster version 3.
+    pub fn hold_version(mut self, yes: bool) -> Self {
+        self.hold_version = yes;
+        self
+    }
+
     /// Where the node saves a backup at intervals.
     pub fn backup_dir(mut self, path: impl Into<PathBuf>) -> Self {
         self.backup_dir = Some(path.into());

@@ -214,6 +214,8 @@ kinds! {
         "replace the certificate and its key before you restart the node";
     VersionHeldBack = "version_held_back",
         "upgrade and start these managers, or run \"dui forget\" for them";
+    VersionHeld = "version_held",
+        "when you no longer need the way back, restart each manager without --hold-version";
     TwoClusters = "two_clusters",
         "keep one: stop the managers of the other cluster, and run \"dui forget\" for each. To \
          reuse such a manager, run \"dui recover --reset\" on it first";
@@ -249,6 +251,8 @@ kinds! {
         "give this host more CPU time or memory: look for steal time, swapping and CPU limits";
     BackupFailing = "backup_failing",
         "check --backup-dir, its owner and its disk; the node tries again within 30 s";
+    BackupCommandFailing = "backup_command_failing",
+        "the log event backup_command_failed has its last output; the node tries again within 30 s";
     DutyFailing = "duty_failing", "remove the cause. If the task has ended, restart the node";
     DiskSlow = "disk_slow", "give the data directory a faster disk, or a disk of its own";
 }

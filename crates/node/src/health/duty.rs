@@ -47,6 +47,17 @@ impl Handle {
             key: (Kind::BackupFailing, "save a scheduled backup".into()),
         }
     }
+
+    #[doc(hidden)]
+    pub fn backup_command_duty(&self) -> Duty {
+        Duty {
+            node: self.clone(),
+            key: (
+                Kind::BackupCommandFailing,
+                "pass a backup to --backup-command".into(),
+            ),
+        }
+    }
 }
 
 impl Duty {

@@ -114,6 +114,8 @@ pub(super) struct Replica {
     pub(super) version: u32,
     /// On the leader: the names of the managers that keep the cluster version from rising.
     pub(super) held_back_by: Vec<String>,
+    /// Who holds the version on purpose: this manager, and on the leader also those without a vote.
+    pub(super) held_by: Vec<String>,
     /// The names of the managers whose state differs, if no majority says which state is right.
     pub(super) disputed_by: Vec<String>,
     pub(super) snapshot_error: Option<String>,

@@ -181,6 +181,9 @@ impl Handle {
             facts.disk.hangs = facts.disk.hangs.max(Some(since));
         }
         let names = |ids: Vec<NodeId>| ids.into_iter().map(|id| name_of(peer, id)).collect();
+        // Each voter reports its own hold, so that it shows under a leader of an older release too.
+        let mut holders = group.version_holders();
+        holders.retain(|id| *id == peer.this().member.id || !raft.voters.contains(id));
         facts.replica = self.consistent().copy().map(|store| Replica {
             store: StoreUse {
                 bytes: store.used_bytes(),
@@ -190,6 +193,7 @@ impl Handle {
             alarm: store.is_full(),
             version: group.version().0,
             held_back_by: names(group.holding_back()),
+            held_by: names(holders),
             disputed_by: names(group.disputed_by()),
             snapshot_error: metrics.snapshot.and_then(Result::err),
         });

@@ -410,6 +410,11 @@ fn replica(own: &Replica) -> Vec<Condition> {
         let cause = format!("the cluster version stays at {version} because of {names}");
         found.push(Kind::VersionHeldBack.of(Info, cause));
     }
+    if !own.held_by.is_empty() {
+        let (version, names) = (own.version, own.held_by.join(", "));
+        let cause = format!("--hold-version on {names} keeps the cluster version at {version}");
+        found.push(Kind::VersionHeld.of(Info, cause));
+    }
     found
 }
 

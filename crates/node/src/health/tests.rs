@@ -57,6 +57,7 @@ impl Patient {
             alarm: false,
             version: 1,
             held_back_by: Vec::new(),
+            held_by: Vec::new(),
             disputed_by: Vec::new(),
             snapshot_error: None,
         })
@@ -230,6 +231,7 @@ fn what_all_nodes_can_have_at_once_leaves_them_ready() {
     check("copies_differ", |it| {
         it.replica().disputed_by.push("bo".into())
     });
+    check("version_held", |it| it.replica().held_by.push("bo".into()));
     check("version_held_back", |it| {
         it.replica().held_back_by.push("bo".into())
     });

@@ -5,6 +5,7 @@
 //! decision logic is in the crate `dui-managers`. This module gives that logic access to the disk,
 //! the network and the clock.
 
+mod hold;
 mod lead;
 mod leader;
 mod loopback_lock;

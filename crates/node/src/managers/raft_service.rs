@@ -55,7 +55,7 @@ impl Service for RaftService {
                         }
                         Some(group.serve(from, call).await)
                     }
-                    None => Some(call.refuse()),
+                    None => Some(call.refuse_holding(managers.holds_version())),
                 },
                 Ok(None) => answer(&managers, from, &request).await,
                 Err(bad) => Some(Response::refused("bad_call", bad.to_string()).encode()),

@@ -137,6 +137,7 @@ pub(crate) struct ManagersState {
     /// What the manager has found out about copies of its cluster.
     copies: Mutex<Copies>,
     pub(super) site: OnceLock<Site>,
+    pub(super) holds_version: AtomicBool,
     /// The state that this node keeps for the consistent entries.
     pub(crate) replica: Arc<Replica>,
 }
@@ -161,6 +162,7 @@ impl ManagersState {
             doubt: AtomicBool::new(false),
             copies: Mutex::default(),
             site: OnceLock::new(),
+            holds_version: AtomicBool::new(false),
             replica: Arc::new(replica),
         };
         (Arc::new(managers), received)

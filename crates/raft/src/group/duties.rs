@@ -88,7 +88,7 @@ impl Group {
                 () = self.until_leading(false) => {}
                 _ = join3(self.watch_lead(), self.raise_version(), self.check_periodically()) => {}
             }
-            lock(&self.holding_back).clear();
+            *lock(&self.holding_back) = Default::default();
         }
     }
 

@@ -110,8 +110,8 @@ pub enum GroupError {
     Stopped(String),
     /// A manager could not read the command. Nothing was changed.
     #[error(
-        "{feature} need cluster version {needed}, but manager {manager} runs an older dui or does \
-         not answer: upgrade and start it"
+        "{feature} need cluster version {needed}, but manager {manager} runs an older dui, holds \
+         the version or does not answer: upgrade and start it, without --hold-version"
     )]
     Unsupported {
         /// What the command belongs to.
@@ -146,7 +146,7 @@ pub struct Group {
     installing: Arc<Mutex<Option<parts::Installed>>>,
     following: Arc<sync::Mutex<Following>>,
     /// See [`Self::holding_back`].
-    holding_back: Arc<sync::Mutex<Vec<NodeId>>>,
+    holding_back: Arc<sync::Mutex<version::HoldingBack>>,
     /// Set when this manager's copy has turned out to be wrong.
     condemned: Arc<SetOnce<LogFault>>,
     /// See [`Self::set_campaigning`].

@@ -40,6 +40,7 @@ impl Group {
             disk_hangs: matches!(fitness, Fitness::DiskHangs { .. }),
             disk: Some(DiskUse::of(&self.store)),
             is_starved: Some(lock(&self.handicap).starved_since.is_some()),
+            holds_version: self.network.transport.holds_version(),
         }
     }
 }

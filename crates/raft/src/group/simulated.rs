@@ -6,9 +6,11 @@ use std::time::Duration;
 use dui_core::NodeId;
 use dui_managers::ids::ClusterId;
 use dui_managers::state::Command;
+use dui_managers::version::ClusterVersion;
 
 use super::{Group, GroupError, Transport};
 use crate::store::Opened;
+use crate::types::raise_to;
 
 impl Group {
     /// Starts a group that, like an older binary, neither compares copies nor raises the version.
@@ -22,6 +24,12 @@ impl Group {
         transport: Arc<dyn Transport>,
     ) -> Result<Self, GroupError> {
         Self::start_raft(cluster, me, store, transport, Duration::ZERO).await
+    }
+
+    /// Raises the version as the leader of an older release would. Returns whether that is done.
+    #[doc(hidden)]
+    pub async fn raise_as_older(&self, version: ClusterVersion) -> bool {
+        self.raft.client_write(raise_to(version)).await.is_ok()
     }
 
     /// Applies a command to this manager's memory alone.

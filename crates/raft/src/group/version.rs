@@ -1,5 +1,7 @@
 //! Version: the leader writes only what all managers can read, and raises the cluster version when
 //! all of them know a later one.
+//!
+//! Any manager can *hold* the version, so that all of them can return to their previous binary.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,6 +22,15 @@ use crate::types::{RaftId, raise_to};
 /// The pause between two attempts to raise the version.
 const AGAIN: Duration = Duration::from_secs(1);
 
+/// Which of the other managers kept the leader from raising the version at its last attempt.
+#[derive(Debug, Default)]
+pub(super) struct HoldingBack {
+    /// They run an older binary, or do not answer.
+    lacking: Vec<NodeId>,
+    /// They hold the version on purpose.
+    holders: Vec<NodeId>,
+}
+
 impl Group {
     /// The cluster version, as far as this manager has applied the log.
     pub fn version(&self) -> ClusterVersion {
@@ -29,7 +40,19 @@ impl Group {
     /// On the leader: the managers that keep the version from rising, because they run an older
     /// binary or do not answer.
     pub fn holding_back(&self) -> Vec<NodeId> {
-        lock(&self.holding_back).clone()
+        lock(&self.holding_back).lacking.clone()
+    }
+
+    /// The managers that hold the version below the newest one. Only a leader knows of others.
+    #[doc(hidden)]
+    pub fn version_holders(&self) -> Vec<NodeId> {
+        // A new cluster begins below `ANNOUNCED`, and must rise before it can admit a host.
+        if !(ClusterVersion::ANNOUNCED..ClusterVersion::NEWEST).contains(&self.version()) {
+            return Vec::new();
+        }
+        let mut all = lock(&self.holding_back).holders.clone();
+        all.extend(self.network.transport.holds_version().then(|| self.me()));
+        all
     }
 
     /// Refuses a command that a voter or learner could not read.
@@ -66,7 +89,11 @@ impl Group {
         let mut metrics = self.raft.data_metrics();
         let raised = async { while self.version() < needed && metrics.changed().await.is_ok() {} };
         let is_raised = timeout(2 * AGAIN, raised).await.is_ok() && self.version() >= needed;
-        (!is_raised).then(|| self.holding_back().first().copied().unwrap_or(self.me()))
+        let mut causes = self
+            .holding_back()
+            .into_iter()
+            .chain(self.version_holders());
+        (!is_raised).then(|| causes.next().unwrap_or(self.me()))
     }
 
     /// A manager that could not read consistent entries. Managers of version 2 know no record that
@@ -88,7 +115,7 @@ impl Group {
     pub(super) async fn raise_version(&self) {
         while self.version() < ClusterVersion::NEWEST {
             // The managers are known only when the records of earlier leaders are applied.
-            if self.confirm().await.is_ok() && self.all_know(ClusterVersion::NEWEST).await {
+            if self.confirm().await.is_ok() && self.all_agree(ClusterVersion::NEWEST).await {
                 let raising = self.raft.client_write(raise_to(ClusterVersion::NEWEST));
                 // The loop sees whether it has worked.
                 let _ = timeout(AGAIN, raising).await;
@@ -98,20 +125,29 @@ impl Group {
     }
 
     /// Asks all managers now: one that answered a moment ago may be returning to its old binary.
-    async fn all_know(&self, version: ClusterVersion) -> bool {
-        let lacks = async |id| {
-            let report = self
-                .ask(id, Question::Digest)
-                .await
-                .and_then(|it| it.report);
-            report.is_none_or(|it| it.newest < version.0).then_some(id)
+    async fn all_agree(&self, version: ClusterVersion) -> bool {
+        let report = async |id| {
+            (
+                id,
+                self.ask(id, Question::Digest)
+                    .await
+                    .and_then(|it| it.report),
+            )
         };
         let asked = self.other_managers();
-        let lacking = join_all(asked.iter().copied().map(lacks)).await;
-        let lacking: Vec<NodeId> = lacking.into_iter().flatten().collect();
-        let all_know = lacking.is_empty() && self.other_managers().is_subset(&asked);
-        *lock(&self.holding_back) = lacking;
-        all_know || CopyBug::AssumedVersion.is_made()
+        let mut found = HoldingBack::default();
+        for (id, report) in join_all(asked.iter().copied().map(report)).await {
+            match report.filter(|it| it.newest >= version.0) {
+                None => found.lacking.push(id),
+                Some(it) if it.holds_version && !CopyBug::IgnoredHold.is_made() => {
+                    found.holders.push(id)
+                }
+                Some(_) => {}
+            }
+        }
+        let all_know = found.lacking.is_empty() && self.other_managers().is_subset(&asked);
+        *lock(&self.holding_back) = found;
+        (all_know || CopyBug::AssumedVersion.is_made()) && self.version_holders().is_empty()
     }
 
     /// The other voters and learners.

@@ -77,9 +77,16 @@ impl Call {
 
     /// The response of a manager that does not run the group.
     pub fn refuse(&self) -> Vec<u8> {
+        self.refuse_holding(false)
+    }
+
+    /// The same, from a manager that may hold the cluster version.
+    #[doc(hidden)]
+    pub fn refuse_holding(&self, holds_version: bool) -> Vec<u8> {
         let why = format!("this manager has no part in cluster {}", self.cluster);
         let report = Report {
             newest: ClusterVersion::NEWEST.0,
+            holds_version,
             ..Report::default()
         };
         Reply {
@@ -276,6 +283,10 @@ pub struct Report {
     /// Whether it often has to wait for its host. `None` from an older manager.
     #[prost(bool, optional, tag = "5")]
     pub(crate) is_starved: Option<bool>,
+    /// Whether it asks that the cluster version stays. It still takes all that `newest` allows, so
+    /// it can follow a cluster whose version has already risen.
+    #[prost(bool, tag = "6")]
+    pub(crate) holds_version: bool,
 }
 
 /// How far a manager has come with the comparison of copies. The numbers are log indexes.

@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 use super::Runner;
 use super::groups::Running;
 use crate::consistent::follow_news;
+use crate::managers::hold::Wire;
 use crate::managers::lead;
 use crate::mutex::lock;
 
@@ -36,7 +37,11 @@ impl Runner {
         if let Some(loopback_lock) = &mut self.loopback_lock {
             loopback_lock.show_log(cluster, self.setup.me);
         }
-        let (me, wire) = (self.setup.me, Arc::new(self.calls.clone()));
+        let me = self.setup.me;
+        let wire = Arc::new(Wire {
+            calls: self.calls.clone(),
+            holds_version: self.managers.holds_version(),
+        });
         let created = self.groups.created.take_if(|(of, _)| *of == cluster);
         let known = self.groups.stopped.as_ref();
         let past = match known.filter(|(of, _)| *of == cluster) {
