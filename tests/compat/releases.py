@@ -9,7 +9,7 @@ from tests.robustness import snapshots
 
 FIXTURES = pathlib.Path(__file__).with_name("fixtures")
 # The newest cluster version that this build knows. `upgrade` fails if a cluster ends at another one.
-CLUSTER_VERSION = 7
+CLUSTER_VERSION = 8
 
 
 class Release(typing.NamedTuple):

@@ -7,13 +7,14 @@ The ways that begin with `init` have a cluster of `dui init`, with TLS and token
 import argparse
 
 from tests.compat import early_writes
+from tests.compat.held import Held
 from tests.compat.releases import RELEASES
 from tests.compat.rolling import Rolling
 from tests.compat.rolling_hosts import RollingHosts
 from tests.harness import lab, net, verdict
 from tests.robustness.fleet import Fleet, binary
 
-WAYS = ["rolling", "at-once", "early-writes", "init-rolling", "init-at-once"]
+WAYS = ["rolling", "at-once", "early-writes", "init-rolling", "init-at-once", "init-held"]
 
 
 def main(show, options):
@@ -34,12 +35,15 @@ def main(show, options):
 
 def upgrade(show, way, release, old, new):
     lab.enter_namespace()
-    fleet = Fleet(show, net.hosts(show, 4 if way.endswith("rolling") else 3), key_files=not way.startswith("init"))
+    hosts = net.hosts(show, 4 if way.endswith(("rolling", "held")) else 3)
+    fleet = Fleet(show, hosts, key_files=not way.startswith("init"))
     fleet.begin()
     if way == "rolling":
         Rolling(fleet, release, old, new).play()
     elif way == "init-rolling":
         RollingHosts(fleet, release, old, new).play()
+    elif way == "init-held":
+        Held(fleet, release, old, new).play()
     elif way.endswith("at-once"):
         Rolling(fleet, release, old, new).play_at_once()
     else:

@@ -10,6 +10,7 @@ mod damage;
 mod election_tests;
 mod faults;
 mod half_dead;
+mod held_version;
 mod holder;
 mod lessee;
 mod life;

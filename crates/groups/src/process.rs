@@ -212,7 +212,7 @@ impl Process {
         let Ok(Some(call)) = Call::decode(request) else {
             panic!("a group sends nothing else");
         };
-        if self.binary < ClusterVersion::NEWEST {
+        if self.binary < ClusterVersion::ANNOUNCED {
             return self
                 .life
                 .within(answer_as_older(self, from, &call, request))

@@ -150,6 +150,16 @@ fn a_version_that_rises_too_soon_is_found() {
 }
 
 #[test]
+fn a_leader_that_ignores_a_held_version_is_found() {
+    // Only these trials hold it.
+    is_found_among(
+        (7..MISTAKE_SEEDS).step_by(20),
+        "ignored-hold",
+        &["versions"],
+    );
+}
+
+#[test]
 fn a_leader_that_fills_the_disk_of_a_follower_is_found() {
     is_found("ignored-disks", &["space"]);
 }

@@ -23,7 +23,7 @@ use crate::supervisor::supervise;
 use crate::theme::Theme;
 use crate::waiting::{broken, is_settled, until};
 use crate::world::{FOUNDERS, MANAGERS, World};
-use crate::{half_dead, holder, lessee, migrator, rolling, small_disk, upgrade};
+use crate::{half_dead, held_version, holder, lessee, migrator, rolling, small_disk, upgrade};
 
 const CLIENTS: usize = 4;
 const LESSEES: i64 = 2;
@@ -40,7 +40,7 @@ pub(crate) enum Mistake {
 }
 
 impl Mistake {
-    pub(crate) const ALL: [Self; 16] = [
+    pub(crate) const ALL: [Self; 17] = [
         Self::Group("skipped-read-index", Bug::SkippedReadIndex),
         Self::Group("early-acknowledgement", Bug::EarlyAcknowledgement),
         Self::Leader("lease-restart", LeaderBug::RenewsLeases),
@@ -54,6 +54,7 @@ impl Mistake {
         Self::Copy("unchecked-snapshot", CopyBug::UncheckedSnapshot),
         Self::Copy("hasty-readiness", CopyBug::HastyReadiness),
         Self::Copy("assumed-version", CopyBug::AssumedVersion),
+        Self::Copy("ignored-hold", CopyBug::IgnoredHold),
         Self::Copy("ignored-disks", CopyBug::IgnoredDisks),
         Self::Copy("refused-deletion", CopyBug::RefusedDeletion),
         Self::Copy("stubborn-leader", CopyBug::StubbornLeader),
@@ -133,12 +134,18 @@ async fn run(world: &Arc<World>) -> Result<(), Broken> {
         upgrade::prepare(world);
     }
     found(world).await?;
+    if world.holds_version {
+        held_version::begin(world).await?;
+    }
     let mut clients = start_clients(world);
     if world.theme == Theme::SmallDisk {
         clients.extend(small_disk::begin(world).await?);
     }
     if world.theme == Theme::Upgrade {
-        clients.push(spawn(upgrade::happen(world.clone())));
+        clients.push(match world.holds_version {
+            true => spawn(held_version::happen(world.clone())),
+            false => spawn(upgrade::happen(world.clone())),
+        });
         clients.push(spawn(migrator::work(world.clone())));
     }
     if world.theme == Theme::Rolling {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use dui_core::NodeId;
 use dui_managers::version::ClusterVersion;
 
+use crate::held_version;
 use crate::process::Process;
 use crate::world::{FOUNDERS, MANAGERS, World};
 
@@ -18,7 +19,10 @@ const LAST_MS: u64 = 10_000;
 
 /// Gives all managers one of the older binaries. Call this before they start.
 pub(crate) fn prepare(world: &World) {
-    let old = ClusterVersion(1 + world.below(2) as u32);
+    let old = match world.holds_version {
+        true => held_version::HELD,
+        false => ClusterVersion(1 + world.below(2) as u32),
+    };
     world.binaries().extend(MANAGERS.map(|id| (id, old)));
 }
 
@@ -51,6 +55,7 @@ pub(crate) async fn happen(world: Arc<World>) {
 /// No manager holds a state that is too new for it, and the version waits for the founders, which
 /// vote throughout.
 pub(crate) fn judge(world: &World, process: &Process) {
+    held_version::judge(world, process);
     let (id, version) = (process.id.0, process.group.version());
     let is_early =
         version > ClusterVersion::ENTRIES && FOUNDERS.iter().any(|id| world.binary(*id) < version);

@@ -47,6 +47,11 @@ impl Transport for Wire {
             answer.ok_or_else(|| Unreached("it does not answer".into()))
         })
     }
+
+    fn holds_version(&self) -> bool {
+        let world = self.world.upgrade();
+        world.is_some_and(|it| it.version_holders().contains(&self.from))
+    }
 }
 
 impl Wire {

@@ -71,6 +71,9 @@ pub(crate) struct World {
     pub(crate) leader_bug: Option<LeaderBug>,
     /// A third of the trials of each theme have clients with sessions.
     pub(crate) has_holders: bool,
+    /// A quarter of the upgrades hold the version. See `held_version`.
+    pub(crate) holds_version: bool,
+    version_holders: Mutex<BTreeSet<NodeId>>,
     pub(crate) theme: Theme,
     damaged: Mutex<Option<NodeId>>,
     binaries: Mutex<BTreeMap<NodeId, ClusterVersion>>,
@@ -90,6 +93,8 @@ impl World {
         Self {
             leader_bug,
             has_holders: seed % 3 == 1,
+            holds_version: seed % 20 == 7,
+            version_holders: Mutex::default(),
             theme: Theme::of(seed),
             damaged: Mutex::default(),
             binaries: Mutex::default(),
@@ -142,6 +147,10 @@ impl World {
     /// The versions of the installed binaries. A manager that is not listed has the newest.
     pub(crate) fn binaries(&self) -> MutexGuard<'_, BTreeMap<NodeId, ClusterVersion>> {
         lock(&self.binaries)
+    }
+
+    pub(crate) fn version_holders(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
+        lock(&self.version_holders)
     }
 
     pub(crate) fn binary(&self, id: NodeId) -> ClusterVersion {
