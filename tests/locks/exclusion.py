@@ -10,6 +10,8 @@ their lock lives, and some are killed.
 The store refuses tokens that are too old. So no holder may write after a later one. Without that rule it would happen:
 otherwise the show would prove nothing. A holder whose session outlives its writes must not even be refused.
 
+Six more processes share a lock with three slots, and run `slot_holder.py`. No slot number may have two holders.
+
 `SOAK_MINUTES` sets a shorter time than half an hour, to try the show.
 """
 
@@ -29,6 +31,7 @@ MINUTES = verdict.amount("SOAK_MINUTES", 30)
 # The show prints its results so far each time after this many minutes.
 PART_MINUTES = 5
 LOCKERS_EACH = 10
+SLOTS = 3
 HOST, NAME = "127.0.0.1", "exclusion"
 NODE = f"{HOST}:{faults.PORT}"
 URL = f"https://{NODE}"
@@ -74,6 +77,8 @@ def main(show):
         (show.dir / KEPT).touch()
         running = [start(show, hosts[number % len(hosts)], kind, argv, files[kind])
                    for kind, argv in kinds.items() for number in range(LOCKERS_EACH)]
+        (show.dir / "slots").touch()
+        running += [start_in_slot(show, host) for host in hosts]
         running.append(show.spawn(["/bin/sh", "-c", RESUME, show.dir / "paused"]))
         try:
             wait_for_first(show, files)
@@ -88,6 +93,7 @@ def main(show):
     for file, users in kinds_at.items():
         judge(show, file, users)
     judge_sessions(show, files["consul"])
+    judge_slots(show)
 
 
 def busy_faults(town):
@@ -134,6 +140,14 @@ def start(show, host, kind, argv, store):
     holder = [lab.DEBIAN_PYTHON, "-IS", lab.REPO / "tests/locks/holder.py", store, kind]
     command = host.access.command("/bin/sh", "-c", AGAIN, "sh", *argv, *holder)
     return show.spawn(host.inside(*command), show.dir / f"{kind}.log")
+
+
+def start_in_slot(show, host):
+    """The same for the lock with several slots."""
+    locker = [show.binary, "lock", "shards", "--slots", SLOTS, "--addr", URL, "--"]
+    holder = [lab.DEBIAN_PYTHON, "-IS", lab.REPO / "tests/locks/slot_holder.py", show.dir / "slots", SLOTS]
+    command = host.access.command("/bin/sh", "-c", AGAIN, "sh", *locker, *holder)
+    return show.spawn(host.inside(*command), show.dir / "slots.log")
 
 
 def wait_for_first(show, files):
@@ -205,6 +219,19 @@ def judge_sessions(show, store):
               "met a second holder" + lab.listed(overtaken))
 
 
+def judge_slots(show):
+    """Whether each holder of a slot has had a number of its own."""
+    rows = [line.split() for line in (show.dir / "slots").read_text().splitlines()]
+    counts, least = collections.Counter(slot for _, slot, _, _ in rows), int(HOLDERS_A_MINUTE_MIN * MINUTES)
+    show.must(set(counts) == set(map(str, range(SLOTS))) and min(counts.values()) >= least,
+              f"slots: holders by number: {dict(sorted(counts.items()))}; only 0 to {SLOTS - 1}, at least {least} each")
+    shared = [f"token {token} in slot {slot}" for token, slot, found, _ in rows if found == "shared"]
+    show.must(not shared, f"slots: {len(shared)} of {len(rows):,} holders met another with their number"
+              + lab.listed(shared))
+    caught = sum(control == "shared" for *_, control in rows)
+    show.must(caught, f"slots: with the token modulo {SLOTS} as the number, there would have been {caught}")
+
+
 def late(writes):
     """The holders that have written again after another one."""
     latest, earlier, found = None, set(), []
@@ -222,5 +249,6 @@ if __name__ == "__main__":
         f"{6 * LOCKERS_EACH} lockers of 6 kinds, {MINUTES:g} minutes of faults: no write is accepted after one of a later "
         "holder; without tokens, some would be",
         "no key has two holders with living sessions",
+        "no slot number has two holders; with a wrong rule for the numbers, some would",
         f"a lock that is released belongs to the next one within {FREE_MS_MAX} ms",
     ])
