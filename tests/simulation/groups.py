@@ -19,7 +19,7 @@ MISTAKE_S_MAX = 300
 MISTAKES = ("skipped-read-index", "early-acknowledgement", "lease-restart", "lost-sessions", "trusted-tail",
             "forgetful-vote", "ignored-hash", "unchecked-snapshot", "hasty-readiness", "assumed-version",
             "ignored-disks", "refused-deletion", "acknowledged-window", "unapplied-read", "minority-read",
-            "stubborn-leader", "ignored-hold")
+            "stubborn-leader", "lost-stamps", "ignored-hold")
 SUMMARY = re.compile(r"(\d+) seeds, (\d+) operations, ([\d.]+) virtual hours, ([\d.]+) s")
 
 

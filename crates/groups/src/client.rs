@@ -9,6 +9,7 @@ use dui_kv::{
 use dui_linearizability::{Action, Value};
 
 use crate::process::{Failure, Process};
+use crate::stamps;
 use crate::world::World;
 
 pub(crate) const KEYS: [&str; 3] = ["a", "b", "c"];
@@ -70,6 +71,7 @@ pub(crate) async fn read(world: &World, process: &Process, key: &'static str) ->
     let Some(store) = store else {
         return false;
     };
+    stamps::check(world, &store, key);
     let read = Action::Read(value_in(&store, key));
     world.record().answer(key, call, store.revision(), read);
     true
@@ -86,6 +88,7 @@ pub(crate) async fn write(world: &World, process: &Process, key: &'static str, p
             ..DeleteRangeRequest::default()
         }),
     };
+    stamps::expect(world, process, call.number);
     let write = Action::Write(new);
     match process.write(change).await {
         Ok(response) => {

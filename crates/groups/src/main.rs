@@ -23,6 +23,7 @@ mod readiness;
 mod record;
 mod rolling;
 mod small_disk;
+mod stamps;
 mod supervisor;
 #[cfg(test)]
 mod tests;

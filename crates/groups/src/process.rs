@@ -24,6 +24,7 @@ use dui_raft::store::{LogStore, open_on};
 use tokio::time::{sleep, timeout};
 
 use crate::life::Life;
+use crate::stamps;
 use crate::theme::Theme;
 use crate::time::AgreedTime;
 
@@ -53,6 +54,7 @@ pub(crate) enum Failure {
 pub(crate) enum LeaderBug {
     RenewsLeases,
     EndsSessions,
+    LosesStamps,
 }
 
 /// A running manager.
@@ -170,7 +172,7 @@ impl Process {
         }
         let command = dui_kv::Command {
             now_ms: self.time.now_ms(),
-            change: Some(change),
+            change: Some(stamps::stamped(change, self.group.version())),
         };
         let writing = self.life.within(self.group.write(Command::Kv(command)));
         let Ok(Some(written)) = timeout(ANSWER_MAX, writing).await else {
@@ -245,6 +247,7 @@ impl Process {
                     match bug {
                         Some(LeaderBug::RenewsLeases) => self.renew_leases().await,
                         Some(LeaderBug::EndsSessions) => self.end_sessions().await,
+                        Some(LeaderBug::LosesStamps) => stamps::rewrite(&self).await,
                         None => {}
                     }
                 }

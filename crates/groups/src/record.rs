@@ -1,6 +1,6 @@
 //! Record: stores the answers to the clients, and all violations of rules.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use dui_linearizability::{Action, Operation, Verdict, check};
@@ -39,6 +39,8 @@ pub(crate) struct Record {
     histories: BTreeMap<&'static str, Vec<Operation>>,
     /// The session that works under the lock, and until when.
     holder: Option<(i64, Instant)>,
+    /// The values that must have a stamp.
+    pub(crate) stamped: BTreeSet<u64>,
     broken: Vec<Broken>,
     story: Vec<String>,
 }
@@ -51,6 +53,7 @@ impl Record {
             revision: 0,
             histories: BTreeMap::new(),
             holder: None,
+            stamped: BTreeSet::new(),
             broken: Vec::new(),
             story: Vec::new(),
         }

@@ -175,3 +175,8 @@ fn a_wrong_copy_that_spreads_is_found() {
     let seeds = (0..MISTAKE_SEEDS).filter(|seed| Theme::of(*seed) == Theme::Rolling);
     is_found_among(seeds, "unchecked-snapshot", &["repairs"]);
 }
+
+#[test]
+fn a_new_leader_that_loses_who_and_when_is_found() {
+    is_found("lost-stamps", &["stamps"]);
+}

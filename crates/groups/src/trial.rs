@@ -40,11 +40,12 @@ pub(crate) enum Mistake {
 }
 
 impl Mistake {
-    pub(crate) const ALL: [Self; 17] = [
+    pub(crate) const ALL: [Self; 18] = [
         Self::Group("skipped-read-index", Bug::SkippedReadIndex),
         Self::Group("early-acknowledgement", Bug::EarlyAcknowledgement),
         Self::Leader("lease-restart", LeaderBug::RenewsLeases),
         Self::Leader("lost-sessions", LeaderBug::EndsSessions),
+        Self::Leader("lost-stamps", LeaderBug::LosesStamps),
         Self::Copy("unapplied-read", CopyBug::UnappliedRead),
         Self::Copy("minority-read", CopyBug::MinorityRead),
         Self::Copy("acknowledged-window", CopyBug::AcknowledgedWindow),
