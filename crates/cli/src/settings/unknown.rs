@@ -12,7 +12,12 @@ use super::table::TABLE;
 const SECRETS: [&str; 4] = ["DUI_KEY", "DUI_USER", "DUI_TOKEN", "DUI_PASSWORD"];
 
 /// The environment variables that `dui lock` and `dui elect` pass to the user's command.
-const LOCK: [&str; 3] = ["DUI_LOCK", "DUI_INHERITED", "DUI_TOKEN_REVISION"];
+const LOCK: [&str; 4] = [
+    "DUI_LOCK",
+    "DUI_SLOT",
+    "DUI_INHERITED",
+    "DUI_TOKEN_REVISION",
+];
 
 /// The name of the setting that is most similar to `written`. `None` if no name is similar enough.
 pub(super) fn nearest(written: &str) -> Option<&'static str> {
