@@ -55,7 +55,7 @@ TYPED = [
     "members", "members -o wide", "members -o name --role manager", "leader", "managers",
     "views", "why bo", "events", "events deploy", "list", "list config/ --limit 1", "get config/site",
     "timeline", "endpoints", "list config/ --keys-only", "list --consistent --separator /", "list --contains SITE",
-    "list config/ --count", "history jobs/7",
+    "list config/ --count", "history jobs/7", "revert jobs/ --to 2 --dry-run",
     "get --prefix config/", "export", "query load cpu --tag rack=a1", "keys", "rights", "doctor", "health",
     "health --ready", "run --print-config", "sim --nodes 10",
     "bench --mix put --clients 1 --keys 5 --requests 50 --warm-up 0s",

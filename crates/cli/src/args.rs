@@ -198,7 +198,7 @@ pub(crate) enum Command {
     List(ListArgs),
     /// Prints entries as lines of JSON, for `dui import`.
     Export(ExportArgs),
-    /// Writes the entries of an export, a directory, or a JSON or YAML map.
+    /// Writes the entries of an export, a directory or a map.
     Import(ImportArgs),
     /// Runs several operations on consistent entries atomically.
     ///
@@ -218,7 +218,7 @@ pub(crate) enum Command {
     Txn(TxnArgs),
     /// Lists who has changed consistent entries, and when.
     History(HistoryArgs),
-    /// Puts consistent entries back as they were, after it has shown the difference.
+    /// Puts consistent entries back as they were.
     Revert(RevertArgs),
     /// Grants, renews and ends leases of consistent entries.
     ///

@@ -71,7 +71,7 @@ pub(crate) async fn read(world: &World, process: &Process, key: &'static str) ->
     let Some(store) = store else {
         return false;
     };
-    stamps::check(world, &store, key);
+    stamps::check(&mut world.record(), &store, key);
     let read = Action::Read(value_in(&store, key));
     world.record().answer(key, call, store.revision(), read);
     true
@@ -88,7 +88,7 @@ pub(crate) async fn write(world: &World, process: &Process, key: &'static str, p
             ..DeleteRangeRequest::default()
         }),
     };
-    stamps::expect(world, process, call.number);
+    stamps::expect(&mut world.record(), process.group.version(), call.number);
     let write = Action::Write(new);
     match process.write(change).await {
         Ok(response) => {

@@ -247,7 +247,11 @@ impl Process {
                     match bug {
                         Some(LeaderBug::RenewsLeases) => self.renew_leases().await,
                         Some(LeaderBug::EndsSessions) => self.end_sessions().await,
-                        Some(LeaderBug::LosesStamps) => stamps::rewrite(&self).await,
+                        Some(LeaderBug::LosesStamps) => {
+                            for put in stamps::rewrites(&self.copy()) {
+                                let _ = self.write(put).await;
+                            }
+                        }
                         None => {}
                     }
                 }

@@ -15,8 +15,6 @@ use std::{fmt, iter};
 use prost::bytes::{BufMut, Bytes};
 use prost::encoding::{decode_varint, encode_varint, encoded_len_varint};
 
-use crate::stamp::Stamp;
-
 /// The memory overhead that is counted for each version, in addition to its own bytes. All
 /// managers must count the same number of bytes, so this number never changes.
 const OVERHEAD_BYTES: u64 = 64;
@@ -109,8 +107,8 @@ impl Record {
         parts(&self.0).unwrap_or_default().2
     }
 
-    pub(crate) fn stamp(&self) -> Option<Stamp<'_>> {
-        Stamp::read(parts(&self.0)?.1)
+    pub(crate) fn stamp_bytes(&self) -> &[u8] {
+        parts(&self.0).unwrap_or_default().1
     }
 
     /// The key.

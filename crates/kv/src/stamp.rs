@@ -19,6 +19,7 @@ use prost::encoding::{decode_varint, encode_varint};
 use crate::consul::{Note, note_in};
 use crate::history::Cause;
 use crate::kind::Kind;
+use crate::record::Record;
 use crate::request::{Change, PutRequest};
 use crate::sequence::Sequence;
 
@@ -172,8 +173,14 @@ pub(crate) struct Stamp<'a> {
     name: &'a [u8],
 }
 
+impl Record {
+    pub(crate) fn stamp(&self) -> Option<Stamp<'_>> {
+        Stamp::read(self.stamp_bytes())
+    }
+}
+
 impl<'a> Stamp<'a> {
-    pub(crate) fn read(mut bytes: &'a [u8]) -> Option<Self> {
+    fn read(mut bytes: &'a [u8]) -> Option<Self> {
         bytes.first()?;
         let mut next = || decode_varint(&mut bytes).ok();
         let (at_ms, bits) = (next()?, next()?);

@@ -1,9 +1,7 @@
 //! Held locks: `dui lock` and `dui elect` run a command while this process holds a lock or is the
 //! elected leader.
 
-use std::fs::read_to_string;
 use std::future::pending;
-use std::io::{self, Write};
 use std::time::Duration;
 
 use dui_client::{Code, HeldLock, Lock, LockOptions};
@@ -13,6 +11,7 @@ use tokio::time::timeout;
 use super::client::reach;
 use super::cooldown::Cooldown;
 use super::heritage::Heritage;
+use super::holder::host;
 use super::runs::Recording;
 use super::slot;
 use crate::args::{ElectArgs, HoldArgs, LockArgs};
@@ -31,8 +30,6 @@ const RELEASE_MAX: Duration = Duration::from_secs(2);
 const BEGIN_MAX: Duration = Duration::from_secs(5);
 /// The minimum TTL of a lease. The managers raise a shorter TTL to this value.
 const TTL_MIN: Duration = Duration::from_secs(2);
-/// The delay before a holder repeats a request.
-pub(super) const PAUSE: Duration = Duration::from_millis(100);
 
 /// What a holder without a command prints.
 #[derive(Serialize)]
@@ -208,16 +205,6 @@ fn options(args: &HoldArgs) -> LockOptions {
 fn value(args: &HoldArgs) -> String {
     let given = args.value.clone();
     given.unwrap_or_else(|| format!("{}:{}", host(), std::process::id()))
-}
-
-pub(super) fn host() -> String {
-    let host = read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    host.trim().into()
-}
-
-pub(super) fn warn(what: &str) {
-    let text = Text::line(format!("dui: warning: {what}"));
-    let _ = io::stderr().write_all(text.as_str().as_bytes());
 }
 
 fn stopped(name: &str) -> Failure {

@@ -21,6 +21,7 @@ mod heir;
 mod held;
 mod heritage;
 mod history;
+mod holder;
 mod import;
 mod key_list;
 mod keys;

@@ -9,7 +9,7 @@ use dui_client::runs::{Run, Runs, SUFFIX, State};
 use dui_client::{Client, Code, ConsistentOptions, Error, Lock, LockQueue, ReadOptions, rfc3339};
 use tokio::time::{sleep, timeout};
 
-use super::held::{PAUSE, host, warn};
+use super::holder::{PAUSE, host, warn};
 use crate::failure::Failure;
 use crate::tenure::End;
 use crate::time::now;

@@ -6,7 +6,7 @@
 use dui_client::{Client, Code, ConsistentOptions, Error, Lock, ReadOptions};
 use tokio::time::sleep;
 
-use super::held::{PAUSE, warn};
+use super::holder::{PAUSE, warn};
 use crate::failure::Failure;
 
 /// Takes a free number. Tries for as long as the lock is held. If the cluster refuses the key, this

@@ -7,24 +7,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use dui_node::health::Duty;
-use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::schedule::RETRY;
 use crate::config::Config;
+use crate::config::backup_command::{BackupCommand, Run};
 
 /// A command may take one interval, but at least this long.
 const LIMIT_MIN: Duration = Duration::from_secs(60);
-
-/// Runs a script for a file, within a time limit. Every reader of conditions sees the error.
-type Run = fn(String, PathBuf, Duration) -> BoxFuture<'static, Result<(), String>>;
-
-#[derive(Clone, Debug)]
-pub(crate) struct BackupCommand {
-    script: String,
-    run: Run,
-}
 
 impl Config {
     /// Only the program that owns the process can start children, so it brings `run`.

@@ -13,9 +13,9 @@ use dui_node::{Options, PeerPlace, Port};
 use dui_services::RunCommand;
 use dui_services::catalog::{Definition, Subnet};
 
+use super::backup_command::BackupCommand;
 #[cfg(feature = "http")]
 use super::http::HttpConfig;
-use crate::backup::command::BackupCommand;
 
 /// The file in the data directory of a host that `dui init` or `dui join` has set up.
 pub(crate) const HOST_FILE: &str = "host.papers";

@@ -1,6 +1,7 @@
 //! Config: the settings of a node, and the only way in which they reach it.
 
 pub mod allowed;
+pub(crate) mod backup_command;
 mod fields;
 mod host;
 #[cfg(feature = "http")]

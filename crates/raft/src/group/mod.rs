@@ -22,6 +22,7 @@ mod following;
 mod fragments;
 mod giving_way;
 mod handicap;
+mod holding_back;
 mod link;
 mod network;
 mod parts;
@@ -146,7 +147,7 @@ pub struct Group {
     installing: Arc<Mutex<Option<parts::Installed>>>,
     following: Arc<sync::Mutex<Following>>,
     /// See [`Self::holding_back`].
-    holding_back: Arc<sync::Mutex<version::HoldingBack>>,
+    holding_back: Arc<sync::Mutex<holding_back::HoldingBack>>,
     /// Set when this manager's copy has turned out to be wrong.
     condemned: Arc<SetOnce<LogFault>>,
     /// See [`Self::set_campaigning`].

@@ -13,6 +13,7 @@ use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{sleep, timeout};
 
+use super::holding_back::HoldingBack;
 use super::{Group, GroupError, Lane};
 use crate::bugs::CopyBug;
 use crate::lock::lock;
@@ -21,15 +22,6 @@ use crate::types::{RaftId, raise_to};
 
 /// The pause between two attempts to raise the version.
 const AGAIN: Duration = Duration::from_secs(1);
-
-/// Which of the other managers kept the leader from raising the version at its last attempt.
-#[derive(Debug, Default)]
-pub(super) struct HoldingBack {
-    /// They run an older binary, or do not answer.
-    lacking: Vec<NodeId>,
-    /// They hold the version on purpose.
-    holders: Vec<NodeId>,
-}
 
 impl Group {
     /// The cluster version, as far as this manager has applied the log.

@@ -6,8 +6,8 @@ use std::path::Path;
 
 use dui::files::text_file::Stream;
 
+use super::input::{SOURCE_BYTES_MAX, too_large};
 use super::map::{DEPTH_MAX, Pairs};
-use super::whole::SOURCE_BYTES_MAX;
 use crate::ask::size::read_value;
 
 /// What each name counts towards the limit, so that links cannot make a walk endless.
@@ -21,7 +21,7 @@ pub(super) fn read(root: &Path, is_consistent: bool) -> Result<Pairs, String> {
     while let Some(key) = open.pop() {
         let failed = |why: io::Error| format!("'{key}': {why}");
         let path = root.join(&key).canonicalize().map_err(failed)?;
-        let kind = fs::metadata(&path).map_err(failed)?.file_type();
+        let found = fs::metadata(&path).map_err(failed)?;
         // Kubernetes links the files of a volume into a directory whose name begins with two dots.
         let is_hidden = |name: &[u8]| name.starts_with(b".") && !name.starts_with(b"..");
         if !path
@@ -36,7 +36,7 @@ pub(super) fn read(root: &Path, is_consistent: bool) -> Result<Pairs, String> {
             return Err(format!(
                 "'{key}' has more than {DEPTH_MAX} levels: do links make a loop?"
             ));
-        } else if kind.is_dir() {
+        } else if found.file_type().is_dir() {
             for entry in fs::read_dir(&path).map_err(failed)? {
                 let name = entry.map_err(failed)?.file_name();
                 if !name.as_encoded_bytes().starts_with(b".") {
@@ -44,7 +44,7 @@ pub(super) fn read(root: &Path, is_consistent: bool) -> Result<Pairs, String> {
                     open.push(key.map_err(|it| format!("the name {it:?} is not UTF-8"))?);
                 }
             }
-        } else if kind.is_file() {
+        } else if found.file_type().is_file() {
             let value = read_value(File::open(&path).map_err(failed)?, &key, is_consistent);
             let value = value.map_err(|it| format!("'{key}': {}", it.text))?;
             bytes += value.len();
@@ -54,7 +54,7 @@ pub(super) fn read(root: &Path, is_consistent: bool) -> Result<Pairs, String> {
         }
         bytes += NAME_BYTES;
         if bytes > SOURCE_BYTES_MAX {
-            return Err(super::whole::too_large());
+            return Err(too_large());
         }
     }
     Ok(pairs)

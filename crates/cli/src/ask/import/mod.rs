@@ -8,18 +8,15 @@
 mod arrays;
 mod bounded;
 mod folder;
+mod input;
 mod map;
 mod record;
 mod split;
 mod store;
 mod whole;
 
-use std::fs::File;
-use std::io::{self, Read};
 use std::mem::take;
-use std::path::Path;
 
-use dui::files::text_file::Stream;
 use dui_client::Client;
 
 use self::record::{Losses, Record};
@@ -62,11 +59,6 @@ pub(crate) async fn import(args: ImportArgs) -> Result<(), Failure> {
         return copied;
     }
     copied?;
-    if !args.consistent && whole::is_needed(&args) {
-        stderr::write(
-            "dui: these are shared entries: --consistent and --sync write consistent ones\n",
-        );
-    }
     let count = progress.count;
     let entries = if count == 1 { "entry" } else { "entries" };
     Ok(Screen::stdout().print(&Text::line(format!("{count} {entries} imported")))?)
@@ -105,13 +97,6 @@ async fn compare(args: &ImportArgs, store: &Store, losses: &mut Losses) -> Resul
     plan.apply(&client, "repeat the command").await
 }
 
-fn open(path: &Path) -> io::Result<Stream<Box<dyn Read>>> {
-    Stream::new(match path == "-" {
-        true => Box::new(io::stdin()),
-        false => Box::new(File::open(path)?),
-    })
-}
-
 async fn copy(
     args: &ImportArgs,
     store: &Store,
@@ -128,13 +113,18 @@ async fn copy(
         bytes: 0,
         progress,
     };
-    if args.from <= 1 && whole::is_needed(args) {
+    if args.from <= 1 && whole::is_needed(args).map_err(failed)? {
         for record in whole::read(args, store, losses)? {
             batch.add(NO_LINE, record).await?;
         }
+        if !args.consistent {
+            stderr::write(
+                "dui: these are shared entries: --consistent and --sync write consistent ones\n",
+            );
+        }
         return batch.write().await;
     }
-    let text = open(&args.file).map_err(failed)?;
+    let text = input::open(&args.file).map_err(failed)?;
     let mut pieces = arrays::Arrays::new(Pieces::new(text, store.record_bytes_max()));
     while let Some(piece) = pieces.next().map_err(failed)? {
         losses.has_doubt = pieces.has_doubt;

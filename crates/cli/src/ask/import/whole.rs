@@ -1,13 +1,14 @@
 //! Whole: reads and checks all of a source before anything is written.
 
 use std::collections::{BTreeMap, HashSet};
-use std::io::Read;
+use std::io::{self, Read};
 use std::path::Path;
 
 use dui_node::kv::history::marks_a_lock;
 use serde_json::value::RawValue;
 
 use super::arrays::Arrays;
+use super::input::{SOURCE_BYTES_MAX, open, too_large};
 use super::record::{self, Losses, Record};
 use super::split::Pieces;
 use super::store::Store;
@@ -17,12 +18,9 @@ use crate::ask::plan::Content;
 use crate::failure::Failure;
 use crate::text::escape;
 
-/// The default quota.
-pub(super) const SOURCE_BYTES_MAX: usize = 2 << 30;
-
 /// Only an export can be written while it is read.
-pub(super) fn is_needed(args: &ImportArgs) -> bool {
-    args.dry_run || args.prefix.is_some() || is_folder(&args.file) || is_yaml(&args.file)
+pub(super) fn is_needed(args: &ImportArgs) -> io::Result<bool> {
+    Ok(args.prefix.is_some() || is_folder(&args.file)? || is_yaml(&args.file))
 }
 
 pub(super) fn read(
@@ -52,13 +50,6 @@ pub(super) fn wanted(record: Record, args: &ImportArgs) -> (Vec<u8>, Content) {
     )
 }
 
-pub(super) fn too_large() -> String {
-    format!(
-        "it has more than {} GiB: import it in parts",
-        SOURCE_BYTES_MAX >> 30
-    )
-}
-
 fn records(args: &ImportArgs, store: &Store, losses: &mut Losses) -> Result<Vec<Record>, String> {
     let (path, prefix) = (&*args.file, args.prefix.as_deref().unwrap_or_default());
     let is_open = prefix.ends_with(char::is_alphanumeric);
@@ -67,12 +58,12 @@ fn records(args: &ImportArgs, store: &Store, losses: &mut Losses) -> Result<Vec<
             "--sync would also remove keys such as '{prefix}2/a': use --prefix {prefix}/"
         ));
     }
-    let pairs = if is_folder(path) {
+    let pairs = if is_folder(path).map_err(|why| why.to_string())? {
         folder::read(path, matches!(store, Store::Consistent))?
     } else {
         let mut bytes = Vec::new();
-        let read = super::open(path)
-            .and_then(|it| it.take(SOURCE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes));
+        let read =
+            open(path).and_then(|it| it.take(SOURCE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes));
         if read.map_err(|why| why.to_string())? > SOURCE_BYTES_MAX {
             return Err(too_large());
         }
@@ -162,8 +153,8 @@ fn is_export(text: &str) -> bool {
             .is_some_and(|it| it.get().contains("\"cluster_id\""))
 }
 
-fn is_folder(path: &Path) -> bool {
-    path != "-" && path.metadata().is_ok_and(|it| it.file_type().is_dir())
+fn is_folder(path: &Path) -> io::Result<bool> {
+    Ok(path != "-" && path.metadata()?.file_type().is_dir())
 }
 
 fn is_yaml(path: &Path) -> bool {
