@@ -32,7 +32,7 @@ const LEASE: u8 = 0x30;
 const STAMP: u8 = 0x3a;
 
 /// One version of a key, or its deletion. A clone costs nothing.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, Eq)]
 pub struct Record(Arc<[u8]>);
 
 /// The content of a [`Record`].
@@ -167,6 +167,14 @@ impl Record {
 impl From<KeyValue<'_>> for Record {
     fn from(version: KeyValue<'_>) -> Self {
         Self::new(0, version)
+    }
+}
+
+/// A stamp does not count, because the same answer lacks it if it comes from another node.
+impl PartialEq for Record {
+    fn eq(&self, other: &Self) -> bool {
+        let [one, other] = [self, other].map(|it| parts(&it.0).map(|it| (it.0, it.2)));
+        one == other
     }
 }
 

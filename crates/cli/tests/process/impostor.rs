@@ -147,6 +147,14 @@ fn told(method: &str, path: &str) -> Value {
             json!({"keys": [HOSTILE], "prefixes": [HOSTILE], "cursor": null})
         }
         (_, ["shared:count"]) => json!({"count": 1}),
+        (_, ["consistent:history"]) => {
+            let mut version = agreed();
+            for field in ["at", "by", "cause", "flags"] {
+                version[field] = HOSTILE.into();
+            }
+            version["held"] = false.into();
+            json!({"versions": [version], "revision": 2, "oldest_revision": 2})
+        }
         (_, ["consistent:versions"]) => {
             json!({"versions": [agreed()], "more": false, "compacted": true})
         }

@@ -108,6 +108,8 @@ const ASKING: &[&[&str]] = &[
     &["list", "--consistent", "--contains", "a"],
     &["list", "--count"],
     &["history", "key"],
+    &["history", "--prefix", "key"],
+    &["revert", "key", "--to", "1", "--dry-run"],
     &["txn"],
     &["lease", "grant", "30s"],
     &["lease", "keep-alive", "2a", "--once"],
