@@ -89,7 +89,7 @@ fn a_follower_that_reads_before_the_read_index_is_found() {
 #[test]
 fn a_read_index_without_a_majority_is_found() {
     is_found_among(
-        29..MISTAKE_SEEDS,
+        9..MISTAKE_SEEDS,
         "minority-read",
         &["registers", "revisions"],
     );
@@ -103,7 +103,7 @@ fn a_write_that_is_acknowledged_before_the_sync_is_found() {
 #[test]
 fn a_response_that_passes_for_the_whole_window_is_found() {
     is_found_among(
-        23..MISTAKE_SEEDS,
+        20..MISTAKE_SEEDS,
         "acknowledged-window",
         &["registers", "revisions"],
     );

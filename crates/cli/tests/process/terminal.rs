@@ -174,7 +174,7 @@ const OTHERS: &[&str] = &[
 fn no_command_lets_a_terminal_act_on_what_others_wrote() {
     let address = impostor();
     for command in ASKING {
-        let takes_json = !matches!(command[0], "leave" | "export");
+        let takes_json = !matches!(command[0], "leave" | "export" | "revert");
         for json in [false, true] {
             if json && !takes_json {
                 continue;
