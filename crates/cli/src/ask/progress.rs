@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 pub(super) struct Progress {
     pub(super) count: usize,
     shown: Option<Instant>,
+    is_drawn: bool,
 }
 
 impl Progress {
@@ -17,14 +18,14 @@ impl Progress {
         let now = Instant::now();
         let shown = self.shown.get_or_insert(now);
         if now.duration_since(*shown) >= SHOW_EVERY && io::stderr().is_terminal() {
-            *shown = now;
+            (*shown, self.is_drawn) = (now, true);
             // Ignore the error: if stderr is closed, nobody needs the count.
             let _ = write!(io::stderr(), "\r\x1b[K{} entries", self.count);
         }
     }
 
     pub(super) fn clear(&self) {
-        if self.shown.is_some() && io::stderr().is_terminal() {
+        if self.is_drawn {
             let _ = write!(io::stderr(), "\r\x1b[K");
         }
     }
