@@ -100,8 +100,10 @@ export function historyOfKey(key, now) {
         })),
         cursor && button("Older", () => state.cursors.push(cursor))),
       note(`Revision ${chosen.revision} · ${when(chosen)} · ${who(chosen)}.`, !older && compacted),
-      older && older.version ? changes(older, chosen) :
+      older && older.version ? [note(`What revision ${chosen.revision} changed:`), changes(older, chosen)] : [
+        chosen.version === 1 && !older && note("This is the first version of the key."),
         wanted === chosen && valueView(`${key} ${chosen.revision}`, chosen),
+      ],
       wanted && wanted.held === false && mayWrite(key) &&
         h("div.padded", {}, button(`Put ${what(wanted)} back…`, () => putBack(wanted).catch(complain))),
     ];
