@@ -253,6 +253,8 @@ func TestKeysAreBrowsedAndTheClusterIsMonitored(t *testing.T) {
 	newest := must(client.Versions(ctx, "a/d", 1, 0))
 	older := must(client.Versions(ctx, "a/d", 0, newest.Versions[0].Revision))
 	prints(t, "true 1 <nil>", newest.More, older.Versions[0].Version, must(client.Versions(ctx, "none", 0, 0)))
+	change := must(client.History(ctx, "a/d", 1, "")).Versions[0]
+	prints(t, "a/d 2 write", change.Key, change.Version, change.Cause)
 	prints(t, "[a/b/c a/d e]", must(client.Lease(ctx, lease.ID)).Keys)
 	eventually(t, "the size is known", func() bool { return must(client.HealthReport(ctx)).Store != nil })
 	eventually(t, "it is healthy", func() bool { return must(client.Verdict(ctx)) == "healthy" })

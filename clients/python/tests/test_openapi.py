@@ -21,7 +21,6 @@ CLIENTS = {
     "Python": ("clients/python/src/dui/*.py", r"    (?:async )?def ([a-z]\w*)"),
 }
 LEFT_OUT = {
-    "listHistory": "for operators, who have `dui history`; programs use `versions` or a watch",
     "getIndex": "it greets people",
     "getOpenapi": "it is for generators of clients",
     "getMetrics": "it is for Prometheus",

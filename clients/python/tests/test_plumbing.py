@@ -219,6 +219,8 @@ def test_keys_are_browsed_and_the_cluster_is_monitored(start_led: Any) -> None:
     (newest,) = client.versions("a/d", limit=1).versions
     assert [it.version for it in client.versions("a/d", before=newest.revision).versions] == [1]
     assert client.versions("none") is None
+    (change,) = client.history("a/d", limit=1).versions
+    assert (change.value, change.revision, change.cause) == (newest.value, newest.revision, "write")
     assert client.lease(lease.id).keys == ["a/b/c", "a/d", "e"]
     eventually("the size is known", lambda: client.health_report().store)
     eventually("the leader is noted", lambda: "leader" in [it.kind for it in client.timeline().events])

@@ -13,7 +13,7 @@ from .paths import escape, with_query
 from .types import ConsistentEntry
 from .waiting import both
 
-__all__ = ["KeyCount", "KeyPage", "LeaseDetails", "VersionList"]
+__all__ = ["HistoryPage", "KeyCount", "KeyPage", "LeaseDetails", "PastVersion", "VersionList"]
 
 
 @dataclass(frozen=True)
@@ -47,6 +47,29 @@ class VersionList:
     """Whether older versions follow. To get them, pass the last `revision` as `before`."""
     compacted: bool
     """Whether the versions before these were dropped. Only the last page can say so."""
+
+
+@dataclass(frozen=True)
+class PastVersion(ConsistentEntry):
+    """A change of a consistent entry. A deletion has the `version` 0."""
+
+    at: Optional[str] = None
+    """The time, in RFC 3339. None: unknown."""
+    by: Optional[str] = None
+    """The caller. None: unknown, or a lease has expired."""
+    cause: Optional[str] = None
+    """`write`, `lease_revoked` or `lease_expired`. None: unknown."""
+
+
+@dataclass(frozen=True)
+class HistoryPage:
+    """A page of changes, newest first."""
+
+    versions: list[PastVersion]
+    cursor: Optional[str]
+    """The cursor of the next page. None: this is the last page."""
+    oldest_revision: int
+    """The first revision that is not compacted."""
 
 
 @dataclass(frozen=True)
@@ -128,6 +151,12 @@ class Browsing(Asking):
         """Up to 100 versions of a key below the revision `before`, newest first. None: there is no such key."""
         path = with_query("/v1/consistent:versions", key=key, limit=limit, before=before)
         return await unless_unknown(self._read_agreed(VersionList, path))
+
+    @both
+    async def history(self, prefix: str, *, limit: Optional[int] = None, cursor: Optional[str] = None) -> HistoryPage:
+        """Up to 1,000 changes of the keys with this prefix, with time and caller."""
+        path = with_query("/v1/consistent:history", prefix=prefix, limit=limit, cursor=cursor)
+        return await self._read_agreed(HistoryPage, path)
 
     @both
     async def lease(self, lease: str) -> LeaseDetails:
