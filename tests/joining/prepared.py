@@ -28,8 +28,12 @@ class Prepared(Story):
         self.fails("could make two clusters", ann, *line, "--expect", 1)
 
         worker = town.launch(self.host(), "join", "--join-token-file", files / "worker.join")
-        managers = [town.launch(it, *line) for it in hosts]
+        managers = [town.launch(ann, *line)]
+        town.logs(managers[0], "ready")
+        first = town.keys(ann)
+        managers += [town.launch(it, *line) for it in (bo, cy)]
         town.settle()
+        self.assertFalse(first & town.keys(worker.host), "a manager without a disk would hear this host for ever")
         town.token, cluster = town.new_token(ann, "app"), town.report(ann, "leader")["cluster_id"]
         self.serve(*town.live)
         self.assertIn(("DNS", "dui.example"), town.certificate(worker.host)["subjectAltName"])

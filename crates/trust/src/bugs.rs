@@ -32,6 +32,8 @@ pub(crate) enum Bug {
     KeepsFirstKey,
     /// It passes a join on before it is in the roster itself.
     AdmitsEarly,
+    /// It gives a new worker the first key.
+    SharesFirstKey,
 }
 
 #[cfg(test)]

@@ -196,7 +196,10 @@ impl Pending<'_> {
         wall_ms: u64,
     ) -> Result<Credentials, Refusal> {
         let standing = verdict.map_err(Refusal::Roster)?;
-        let standing = standing.ok_or(Refusal::Overtaken)?;
+        let mut standing = standing.ok_or(Refusal::Overtaken)?;
+        if bugs::has(Bug::SharesFirstKey) && !self.is_renewal() {
+            standing.step = 0;
+        }
         // A running node has them, and they could keep a new key from passing a slow link.
         token_list.tokens.retain(|_| !self.is_renewal());
         Ok(Credentials {

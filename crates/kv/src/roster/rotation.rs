@@ -44,6 +44,11 @@ impl Rotation {
         Self { goal, ..self }
     }
 
+    /// Whether the first key is being replaced, and is still in use.
+    pub(super) fn is_first(self) -> bool {
+        self.steps_left() > 0 && keys_at(self.step).contains(&0)
+    }
+
     pub fn steps_left(self) -> u64 {
         self.goal.saturating_sub(self.step)
     }

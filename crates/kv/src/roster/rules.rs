@@ -136,7 +136,10 @@ impl Roster {
             }
             Edit::Visit(visit) => {
                 patch.authority = Some(visit.authority.clone());
-                patch.rotation = Some(Rotation::default());
+                patch.rotation = Some(match visit.first_invitation {
+                    Some(_) => Rotation::default().begun(),
+                    None => Rotation::default(),
+                });
                 // New secrets follow a theft, and an administrator could get them by an invitation.
                 let tokens = self.tokens.values().filter(|_| !self.authority.is_empty());
                 let of_admins = tokens.filter(|it| it.line.starts_with("admin:"));
@@ -403,6 +406,14 @@ impl Roster {
         let invitation = invitation.ok_or_else(|| refused("is no longer known"))?;
         if let Some(flaw) = invitation.flaw(now_ms) {
             return Err(refused(flaw));
+        }
+        // A manager with prepared secrets returns to the first key whenever it loses its disk. So no
+        // host that can be expelled may ever have that key.
+        if self.rotation.is_first()
+            && (invitation.expires_ms == LAST_MS || self.hosts().any(Host::is_prepared))
+        {
+            let why = "the new cluster is changing its first key: try again";
+            return Err(Refused::new("not_done", why));
         }
         patch.invitations.push(Invitation {
             uses: invitation.uses.saturating_add(1),

@@ -282,8 +282,13 @@ impl Renewer {
         };
         let (token_list, problem) = (new.token_list.take(), self.take_certificate(now, &mut new));
         let is_confirmed = token_list.is_some();
-        if new.standing.step < Stored::of(&self.file).step || !self.file.is_listed && !is_confirmed
-        {
+        let (step, is_listed) = (
+            Stored::of(&self.file).step,
+            self.file.is_listed || is_confirmed,
+        );
+        // A founder can miss the first rotation, and its vote may be needed to list it.
+        let catches_up = self.file.is_waiting() && new.standing.step > step;
+        if new.standing.step < step || !is_listed && !catches_up {
             return (false, problem);
         }
         let old = self
@@ -294,7 +299,7 @@ impl Renewer {
         if old.is_none_or(|it| it.keys != new.keys) {
             self.outputs.push_back(Output::UseKeys(keyring));
         }
-        (self.file.credentials, self.file.is_listed) = (Some(new), true);
+        (self.file.credentials, self.file.is_listed) = (Some(new), is_listed);
         self.disk.due = Some(now.mono);
         if self.facts.as_ref().is_some_and(|it| it.cluster.is_none()) {
             let managers = token_list

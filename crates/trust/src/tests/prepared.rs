@@ -103,6 +103,10 @@ fn run(seed: u64) -> Result<(), String> {
         }
         cluster.tick();
         cluster.found(&mut members);
+        let given = cluster.stored_file(WORKERS).and_then(|it| it.credentials);
+        if given.is_some_and(|it| it.keys.contains(&secrets().cluster_keys(0)[0])) {
+            cluster.complain(WORKERS, "has the key of a manager without a disk");
+        }
         if cluster.complaint.is_some() || is_calm && cluster.is_whole() {
             return cluster.complaint.map_or(Ok(()), Err);
         }
@@ -122,6 +126,7 @@ fn a_second_cluster_and_a_manager_outside_are_noticed() {
         (Bug::FoundsAlone, "a second cluster"),
         (Bug::KeepsFirstKey, "locked out"),
         (Bug::AdmitsEarly, "locked out"),
+        (Bug::SharesFirstKey, "has the key of a manager"),
     ] {
         PLANTED.set(Some(bug));
         assert!(
