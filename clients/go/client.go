@@ -223,6 +223,8 @@ func (c *Client) Probe(ctx context.Context, probe Probe) error {
 	return err
 }
 
+const requestIDHeader = "Dui-Request-Id"
+
 // call is a request that can be sent to any node.
 type call struct {
 	method, path string
@@ -254,9 +256,21 @@ func do[T any](ctx context.Context, c *Client, request call, timeout time.Durati
 	// Round removes the monotonic time, because the monotonic clock of Go stops while the
 	// machine sleeps.
 	tries := tries{nodes: c.nodes, began: time.Now().Round(0)}
+	var sent string
 	for {
 		address := c.nodes.address()
-		answer, err := once[T](ctx, c, request, address, timeout)
+		try := func(token string) (T, error) {
+			sent = token
+			return onceWith[T](ctx, c, token, request, address, timeout)
+		}
+		var answer T
+		var err error
+		if tries.unknown != nil && request.headers[requestIDHeader] != "" {
+			// The managers know a request id only together with its caller.
+			answer, err = try(sent)
+		} else {
+			answer, err = authorized(ctx, c, try)
+		}
 		if err == nil {
 			return answer, nil
 		}

@@ -204,7 +204,7 @@ func writeOnce[T any](ctx context.Context, c *Client, request call) (T, error) {
 	if request.headers == nil {
 		request.headers = map[string]string{}
 	}
-	request.headers["Dui-Request-Id"] = id.String()
+	request.headers[requestIDHeader] = id.String()
 	request.repeatable = true
 	return do[T](ctx, c, request, c.timeout+margin)
 }

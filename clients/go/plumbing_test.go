@@ -328,6 +328,24 @@ func TestARefusedRequestIsRepeatedOnceIfTheFileHasAnotherToken(t *testing.T) {
 	sends(client, "b!")
 }
 
+func TestAWriteThatMayBeDoneIsNotRepeatedWithAnotherToken(t *testing.T) {
+	file, sent := filepath.Join(t.TempDir(), "token"), ""
+	must(0, os.WriteFile(file, []byte("a"), 0o600))
+	client := must(fromEnv(t, "DUI_ADDR=127.0.0.1:1,127.0.0.1:2", "DUI_TOKEN_FILE="+file))
+	must(0, os.WriteFile(file, []byte("b"), 0o600))
+	client.http = &http.Client{Transport: transportFunc(func(r *http.Request) (*http.Response, error) {
+		if sent += strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "); sent == "a" {
+			return nil, io.ErrUnexpectedEOF
+		}
+		body := strings.NewReader(`{"status":401,"code":"wrong_token"}`)
+		return &http.Response{StatusCode: http.StatusUnauthorized, Body: io.NopCloser(body)}, nil
+	})}
+	_, err := client.GrantLease(soon(t), time.Minute)
+	prints(t, "aa true", sent, mayBeDone(err))
+	_, err = client.GrantLease(soon(t), time.Minute)
+	prints(t, "aaab false", sent, mayBeDone(err))
+}
+
 type transportFunc func(*http.Request) (*http.Response, error)
 
 func (f transportFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }

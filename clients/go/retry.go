@@ -2,6 +2,7 @@ package dui
 
 import (
 	"context"
+	"errors"
 	"math/rand"
 	"sync/atomic"
 	"time"
@@ -101,7 +102,10 @@ func (t *tries) result(ctx context.Context, last error) error {
 	if mayBeDone(last) {
 		return best(last, t.unknown)
 	}
-	if t.unknown != nil && worthAnother(last, true) {
+	// A node judges the caller before it looks for an earlier try.
+	var problem *Problem
+	isDenied := errors.As(last, &problem) && (problem.Status == 401 || problem.Status == 403)
+	if t.unknown != nil && (isDenied || worthAnother(last, true)) {
 		return t.unknown
 	}
 	return t.resultOfRead(ctx, last)

@@ -276,6 +276,22 @@ def test_a_token_only_reads_some_things_and_the_cluster_key_changes(protected: A
     assert protected.rotate_key().steps_left > 0
 
 
+def test_a_write_that_may_be_done_is_not_repeated_with_another_token(from_env: Any, tmp_path: pathlib.Path) -> None:
+    file = tmp_path / "token"
+    file.write_text("a")
+    with (
+        Impostor(503, b'{"type":"","title":"","detail":"","status":503,"code":"outcome_unknown"}') as ann,
+        Impostor(401, b'{"type":"","title":"","detail":"","status":401,"code":"wrong_token"}') as bo,
+        from_env(DUI_ADDR=f"{ann.address},{bo.address}", DUI_TOKEN_FILE=file) as client,
+    ):
+        file.write_text("b")
+        for code in "outcome_unknown", "wrong_token":
+            with pytest.raises(dui.Problem) as raised:
+                client.put_consistent("k", "v")
+            assert raised.value.code == code
+        assert [it[3]["authorization"] for it in bo.requests] == ["Bearer a", "Bearer a", "Bearer b"]
+
+
 def test_a_refused_request_is_repeated_once_if_the_file_has_another_token(
     from_env: Any, tmp_path: pathlib.Path
 ) -> None:

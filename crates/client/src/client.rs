@@ -26,7 +26,7 @@ use crate::clock;
 use crate::connect::{Http, Names, Payload, Reach, Stream};
 use crate::error::{Error, of_consul};
 use crate::path::{percent_encode, query};
-use crate::request_id::RequestIds;
+use crate::request_id::{REQUEST_ID, RequestIds};
 use crate::retry::Nodes;
 use crate::token::Token;
 use crate::watch::{Watch, WatchFilter};
@@ -416,13 +416,19 @@ impl Client {
 
     async fn parsed<T>(
         &self,
-        call: Call,
+        mut call: Call,
         timeout: Duration,
         parse: impl Fn(Bytes, &str) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let mut tries = self.nodes.tries();
         loop {
-            let (address, token) = (self.nodes.current().to_owned(), self.token.header());
+            // The managers know a request id only together with its caller.
+            let keeps_token =
+                tries.are_in_doubt() && call.headers.iter().any(|it| it.0 == REQUEST_ID);
+            if !keeps_token {
+                call.token = self.token.header();
+            }
+            let address = self.nodes.current().to_owned();
             let answer = async {
                 let response = self.send(&call, &address).await?;
                 body(response, &address).await
@@ -433,7 +439,7 @@ impl Client {
             };
             let now = clock::now();
             match answer {
-                Err(error) if self.token.has_replaced(&token, &error) => {}
+                Err(error) if !keeps_token && self.token.has_replaced(&call.token, &error) => {}
                 Err(error) if call.method != Method::GET && tries.are_too_late(&error, now) => {
                     return Err(tries.result(error));
                 }
@@ -482,7 +488,7 @@ impl Client {
         address: &str,
     ) -> Result<Response<Incoming>, Error> {
         let mut request = call.request(payload, address)?;
-        if let Some(token) = self.token.header() {
+        if let Some(token) = call.token.clone().or_else(|| self.token.header()) {
             request.headers_mut().insert(AUTHORIZATION, token);
         }
         let response = self.http.request(request).await;
@@ -512,6 +518,8 @@ pub(crate) struct Call {
     body: Bytes,
     /// Whether the request is idempotent, so that the client can safely repeat it.
     repeatable: bool,
+    /// If set, this is sent instead of the client's present token.
+    token: Option<HeaderValue>,
 }
 
 impl Call {
@@ -523,6 +531,7 @@ impl Call {
             path: path.into(),
             headers: Vec::new(),
             body: Bytes::new(),
+            token: None,
         }
     }
 

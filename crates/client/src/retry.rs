@@ -172,6 +172,11 @@ impl Tries<'_> {
         true
     }
 
+    /// Whether a node may have carried out an earlier attempt.
+    pub(crate) fn are_in_doubt(&self) -> bool {
+        self.unknown.is_some()
+    }
+
     /// Whether it is too late to retry a write. `error` is the error of the last attempt, and `now`
     /// is the current time.
     pub(crate) fn are_too_late(&self, error: &Error, now: Duration) -> bool {
@@ -182,9 +187,11 @@ impl Tries<'_> {
     /// Chooses the error to return after the last attempt of a write. If an attempt has an unknown
     /// outcome, another temporary error would wrongly suggest that no node executed the request.
     pub(crate) fn result(mut self, last: Error) -> Error {
+        // A node judges the caller before it looks for an earlier attempt.
+        let is_denied = matches!(&last, Error::Problem(it) if matches!(it.status, 401 | 403));
         match self.unknown.take() {
             unknown if may_be_done(&last) => best(unknown, last),
-            Some(unknown) if worth_another(&last, true) => unknown,
+            Some(unknown) if is_denied || worth_another(&last, true) => unknown,
             _ => self.result_of_read(last),
         }
     }

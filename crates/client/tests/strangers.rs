@@ -98,3 +98,30 @@ async fn a_watch_that_breaks_off_fails_and_one_with_a_goodbye_ends() {
     );
     assert_eq!(watch.next().await, None);
 }
+
+#[tokio::test]
+async fn a_write_that_may_be_done_is_not_repeated_with_another_token() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let broken = client_of("").await.address().to_owned();
+    let client = Client::of(&[broken, listener.local_addr().unwrap().to_string()]);
+    let client = client.unwrap().in_order().with_token("old").unwrap();
+    let client = client.with_token_source(|| Some("new".into()));
+    let (tell, requests) = std::sync::mpsc::channel();
+    tokio::spawn(async move {
+        let refusal = r#"{"type":"","title":"","status":401,"detail":"","code":"wrong_token"}"#;
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let mut request = String::new();
+            while !request.ends_with("\r\n\r\n") {
+                request.push(stream.read_u8().await.unwrap().into());
+            }
+            tell.send(request.contains("Bearer new")).unwrap();
+            let answer = format!("HTTP/1.1 401 No\r\n\r\n{refusal}");
+            stream.write_all(answer.as_bytes()).await.unwrap();
+        }
+    });
+    for is_later in [false, true] {
+        let result = client.delete_consistent("a", &Default::default()).await;
+        assert_eq!(Vec::from_iter(requests.try_iter()), [is_later]);
+        assert_eq!(matches!(result, Err(Error::Broken { .. })), !is_later);
+    }
+}

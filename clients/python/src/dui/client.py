@@ -15,7 +15,7 @@ from .access import Access
 from .asking import MARGIN_S, OPERATE_S_MAX, unless_unknown
 from .browsing import Browsing
 from .errors import BadAddress, BadCertificate, BadEnvironment, BadToken, Problem
-from .exchange import Body, Call, Exchange
+from .exchange import REQUEST_ID, Body, Call, Exchange
 from .held_instance import HeldInstance, held
 from .keeping import Keeping, KeptInstance, KeptLease
 from .lock import Leadership, Lock, Observe, grant, take
@@ -798,7 +798,7 @@ class Api(Access, Browsing, Monitoring):
         """Sends a write. Even if it is sent several times, the managers do it only once."""
         request_id = self._request_ids.take()
         try:
-            headers = {**headers, "dui-request-id": str(request_id)}
+            headers = {**headers, REQUEST_ID: str(request_id)}
             return await self._ask(kind, Call(method, path, self._agreed_s_max, True, body, headers))
         finally:
             self._request_ids.give_back(request_id)

@@ -23,6 +23,7 @@ from .waiting import Http, now
 
 T = TypeVar("T")
 
+REQUEST_ID = "dui-request-id"
 CONNECT_S_MAX = 5.0
 # Maximum size of an answer. It is enough for 1,024 events of 8 KiB if JSON has to escape each
 # byte.
@@ -62,11 +63,15 @@ class Exchange:
     async def ask(self, call: Call, receive: Callable[[Body], Awaitable[T]]) -> T:
         """Sends a call. Returns the result of `receive` for the answer."""
         errors: list[Error] = []
-        began = now()
+        unknown: list[Error] = []
+        began, tokens = now(), list[Optional[str]]()
         while True:
             address = self.nodes.current
             try:
-                return await receive(await self._open(call, address))
+                if unknown and REQUEST_ID in call.headers:
+                    # The managers know a request id only together with its caller.
+                    return await receive(await self._send(call, address, tokens[-1]))
+                return await receive(await self._open(call, address, tokens.append))
             except Error as error:
                 errors.append(error)
                 # The tries of a change that a node may have carried out. Other errors would hide that.
@@ -77,14 +82,19 @@ class Exchange:
                 pause = None if is_late else self.nodes.pause_before_next(errors, address, call.repeatable)
                 if pause is None:
                     told = best(unknown or self.nodes.latest(errors))
-                    if told is not error and worth_another(error, True):
+                    # A node judges the caller before it looks for an earlier try.
+                    is_denied = isinstance(error, Problem) and error.status in (401, 403)
+                    if told is not error and (worth_another(error, True) or (is_denied and unknown)):
                         raise told from error
                     raise
             await self.http.sleep(pause)
 
-    async def _open(self, call: Call, address: str) -> Body:
-        """As `_send`. If the node refuses the token, and its file has another one, sends once more."""
-        sent = self._token
+    async def _open(self, call: Call, address: str, note: Callable[[str | None], None] = lambda _: None) -> Body:
+        """As `_send`. If the node refuses the token, and its file has another one, sends once more.
+
+        `note` gets each token that is sent.
+        """
+        note(sent := self._token)
         try:
             return await self._send(call, address, sent)
         except Problem as problem:
@@ -93,6 +103,7 @@ class Exchange:
             self._token = await self.http.call(lambda: environment.token_again(path)) or self._token
             if self._token == sent:
                 raise
+        note(self._token)
         return await self._send(call, address, self._token)
 
     async def _send(self, call: Call, address: str, token: str | None) -> Body:
