@@ -116,6 +116,9 @@ class Held(RollingHosts):
         accounts.write(node, part)
         node.post("/v3/kv/put", json.dumps({"key": accounts.coded(f"job/etcd-{part}"), "value": accounts.coded("1")}))
         fleet.succeed(host, "lock", f"job/{part}", "--cooldown", "1h", "--", "true")
+        fleet.succeed(host, "lock", f"job-{part}", "--cooldown", "1h", "--", "true")
+        has_record = fleet.dui(host, "get", f"job/{part}.runs", "--consistent").returncode == 0
+        require(has_record == (self.release.cluster_version >= 8), "no record blocks the lock 'job' in the release")
         fleet.succeed(host, "lock", f"job/shard-{part}", "--slots", "2", "--", "true")
         for kind, flags in TOKENS.items():
             token = f"{kind}-{part}"

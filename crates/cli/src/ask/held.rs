@@ -107,7 +107,9 @@ pub(crate) async fn lock(args: LockArgs) -> Result<u8, Failure> {
         };
         let recording = Recording::begin(&client, &lock, time).await;
         let end = task(&hold, &heritage).run(&lock, &mut signals).await;
-        recording.end(&end).await;
+        if let Some(recording) = recording {
+            recording.end(&end).await;
+        }
         end?.code(&name)
     };
     let done = run.await;

@@ -20,6 +20,8 @@ const KEPT: Duration = Duration::from_secs(40 * 86_400);
 const WRITE_MAX: Duration = Duration::from_secs(5);
 /// The start reserves room for the end. Otherwise a job that fills its quota would seem lost.
 const END_BYTES: usize = 32;
+/// From this cluster version on, every leader tells a record from a place in the queue of a lock.
+const KNOWN_SINCE: u32 = 8;
 
 /// A run whose end is not recorded yet.
 pub(super) struct Recording<'a> {
@@ -33,7 +35,16 @@ pub(super) struct Recording<'a> {
 }
 
 impl<'a> Recording<'a> {
-    pub(super) async fn begin(client: &'a Client, lock: &Lock, cooldown: Duration) -> Self {
+    pub(super) async fn begin(client: &'a Client, lock: &Lock, cooldown: Duration) -> Option<Self> {
+        if let Some((outer, _)) = lock.name().rsplit_once('/')
+            && let Ok(Ok(report)) = timeout(WRITE_MAX, client.health_report()).await
+            && report.cluster_version.is_some_and(|it| it < KNOWN_SINCE)
+        {
+            warn(&format!(
+                "this run is not recorded: before cluster version {KNOWN_SINCE}, the record would block the lock '{outer}'"
+            ));
+            return None;
+        }
         let mut recording = Self {
             client,
             key: format!("{}{SUFFIX}", lock.name()),
@@ -52,7 +63,7 @@ impl<'a> Recording<'a> {
         // The end writes the whole run again, and reports a failure.
         let _ = recording.write().await;
         recording.began = Instant::now();
-        recording
+        Some(recording)
     }
 
     /// Call this before the lock is released, or a reader takes the run for lost.
