@@ -98,6 +98,13 @@ class Mistakes(Story):
         shop.ask("PUT", f"/v1/kv/shop/semaphore/.lock?flags={0xe0f69a2baa414de0}", b"{}")
         self.assertIn("nothing to change; 3 left alone", self.dui("revert", "shop/", "--from", backup))
 
+    def test_a_delete_that_is_too_large_for_the_history_points_to_the_backup(self):
+        shop = self.alone("--quota-bytes", "2MiB")
+        for size in 1, 600_000:
+            shop.ask("PUT", "/v1/consistent/shop/a", b"v" * size)
+            told = self.town.attempt(self.here, "delete", "--prefix", "shop/", "--consistent").stderr
+            self.assertEqual("only a backup" in told, size > 1, told)
+
     def test_the_record_of_a_job_blocks_no_lock_above_it(self):
         self.alone()
         self.dui("lock", "jobs/nightly", "--cooldown", "1s", "--", "true")
@@ -158,6 +165,11 @@ class Mistakes(Story):
                          ("leads out", folder / "other"), ("'shop/lock' has a lease", file("k.yml", "lock: x")),
                          ("twice", file("j.yaml", "a/b: 1\na: {b: 2}"))]:
             self.fails(why, self.here, *sync, bad)
+        for text, told in [("404: Not Found", "may be an error"), ('{"message": "no"}', "may be an error"),
+                           (yaml, "nothing to change")]:
+            done = subprocess.run(self.here.inside(*self.town.argv(self.here, *sync, "-")), input=text, text=True,
+                                  capture_output=True, timeout=PATIENCE)
+            self.assertIn(told, done.stdout + done.stderr)
         self.fails("empty prefix", self.here, *sync[:-1], "", folder / "a.yml")
         self.fails("--prefix shop/", self.here, *sync[:-1], "shop", folder / "d.jsonl")
         self.assertEqual(shop.state()[0], first[0] + 1)

@@ -9,7 +9,7 @@ use dui_client::{
 };
 
 use super::client::client;
-use super::plan::undo_command;
+use super::plan::way_back;
 use super::value::{show, shown};
 use crate::args::{CompactArgs, DeleteArgs, GetArgs, ListArgs, PutArgs, ReadConsistent};
 use crate::failure::Failure;
@@ -98,16 +98,9 @@ pub(super) async fn delete(client: &Client, args: &DeleteArgs) -> Result<(), Fai
     };
     screen.answer(args.json, &done, || Text::line(text))?;
     if !args.json {
-        let (revision, undo) = (
-            done.revision,
-            undo_command(prefix, done.revision.saturating_sub(1)),
-        );
-        stderr::write(
-            Text::line(format!(
-                "dui: that was revision {revision}; to undo it: {undo}"
-            ))
-            .as_str(),
-        );
+        let revision = done.revision;
+        let advice = way_back(client, prefix, revision.saturating_sub(1)).await;
+        stderr::write(Text::line(format!("dui: that was revision {revision}; {advice}")).as_str());
     }
     Ok(())
 }

@@ -78,7 +78,7 @@ async fn compare(args: &ImportArgs, store: &Store, losses: &mut Losses) -> Resul
             "the source has no entry, so nothing was changed: to remove all, use \"dui delete --prefix PREFIX --consistent\"",
         ));
     }
-    let prefix = args.prefix.as_deref().unwrap_or_default();
+    let (prefix, count) = (args.prefix.as_deref().unwrap_or_default(), wanted.len());
     let plan = match store {
         Store::Consistent => Plan::new(&client, prefix, wanted, args.sync).await?,
         Store::Shared(_) => Plan::of_shared(&client, prefix, wanted).await?,
@@ -91,6 +91,12 @@ async fn compare(args: &ImportArgs, store: &Store, losses: &mut Losses) -> Resul
     }
     if args.dry_run || plan.is_empty() {
         return Ok(plan.show(true)?);
+    }
+    let (added, removed) = plan.added_and_removed();
+    if losses.may_be_error && added > 0 && removed > 2 * (count - added) {
+        return Err(Failure::failed(format!(
+            "the source lacks {removed} of the present keys, and may be an error message, so nothing was changed: check it with --dry-run, and pass it as a file"
+        )));
     }
     // Values can be secrets, and this runs in pipelines that keep their logs.
     plan.show(false).map_err(Plan::unseen)?;

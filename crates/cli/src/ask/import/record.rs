@@ -73,6 +73,8 @@ pub(super) struct Losses {
     pub(super) of_consul: bool,
     /// Whether values that may be base64 were taken as text.
     pub(super) has_doubt: bool,
+    /// Whether it is a map from a pipe, as the error message of another program can be.
+    pub(super) may_be_error: bool,
     fields: BTreeSet<String>,
     /// The number of entries that had a lease, but no time to live.
     pub(super) leases: u64,

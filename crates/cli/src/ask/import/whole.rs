@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 use std::io::{self, Read};
+use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 
 use dui_node::kv::history::marks_a_lock;
@@ -88,6 +89,7 @@ fn records(args: &ImportArgs, store: &Store, losses: &mut Losses) -> Result<Vec<
             "its names would run into the prefix: use --prefix {prefix}/"
         ));
     }
+    losses.may_be_error = is_pipe(path).map_err(|why| why.to_string())?;
     let mut names = HashSet::new();
     if let Some((name, _)) = pairs.iter().find(|it| !names.insert(&it.0)) {
         return Err(format!("the name '{name}' comes twice"));
@@ -155,6 +157,10 @@ fn is_export(text: &str) -> bool {
 
 fn is_folder(path: &Path) -> io::Result<bool> {
     Ok(path != "-" && path.metadata()?.file_type().is_dir())
+}
+
+fn is_pipe(path: &Path) -> io::Result<bool> {
+    Ok(path == "-" || path.metadata()?.file_type().is_fifo())
 }
 
 fn is_yaml(path: &Path) -> bool {

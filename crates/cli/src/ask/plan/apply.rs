@@ -10,6 +10,7 @@ use dui_node::kv::Limits;
 use dui_node::kv::history::Ask;
 use serde_json::{Value, json};
 
+use super::undo::{undo_command, way_back};
 use super::{Content, Edit, Plan};
 use crate::ask::history::author;
 use crate::ask::past::{NEWEST, Past, entries_at};
@@ -17,7 +18,7 @@ use crate::bar::Bar;
 use crate::failure::Failure;
 use crate::screen::Screen;
 use crate::stderr;
-use crate::text::{Text, escape, shell_word};
+use crate::text::{Text, escape};
 
 /// The gRPC codes for a request above the limits of a node, and for a full quota.
 const TOO_LARGE: i32 = 3;
@@ -28,13 +29,6 @@ const EDIT_BYTES: usize = 40;
 const ATTEMPTS: usize = 3;
 /// The time between two lines of progress in a log.
 const TELL_EVERY: Duration = Duration::from_secs(2);
-
-pub(in crate::ask) fn undo_command(prefix: &str, revision: u64) -> String {
-    match shell_word(prefix) {
-        word if prefix.starts_with('-') => format!("dui revert --to {revision} -- {word}"),
-        word => format!("dui revert {word} --to {revision}"),
-    }
-}
 
 impl Plan {
     /// Whether it fits into one transaction of a node with the usual limits.
@@ -90,6 +84,7 @@ impl Plan {
             }
         }
         bar.clear();
+        let undo = way_back(client, &self.prefix, self.revision).await;
         let plural = if transactions == 1 { "" } else { "s" };
         Ok(Screen::stdout().print(&Text::line(format!(
             "done in {transactions} transaction{plural}; {undo}"

@@ -5,13 +5,14 @@
 
 mod apply;
 mod show;
+mod undo;
 
 use std::collections::BTreeMap;
 
 use dui_client::Client;
 use dui_client::history::PastVersion;
 
-pub(super) use self::apply::undo_command;
+pub(super) use self::undo::way_back;
 use super::past::{NEWEST, Past, entries_at};
 use super::progress::Progress;
 use crate::failure::Failure;
@@ -104,6 +105,11 @@ impl Plan {
 
     pub(super) fn is_empty(&self) -> bool {
         self.edits.is_empty()
+    }
+
+    pub(super) fn added_and_removed(&self) -> (usize, usize) {
+        let added = self.edits.iter().filter(|it| it.old.is_none()).count();
+        (added, self.edits.len() - self.puts().count())
     }
 
     pub(super) fn puts(&self) -> impl Iterator<Item = (&[u8], &Content)> {
