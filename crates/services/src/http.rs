@@ -107,8 +107,11 @@ impl<'a> Request<'a> {
         let body = self.body.unwrap_or_default();
         let length = (*method == "POST" || !body.is_empty()).then(|| body.len().to_string());
         let login = self.login();
+        // Servers compare the header with their name as a browser sends it.
+        let (scheme, place) = self.origin;
+        let host = place.strip_suffix(if scheme == "https" { ":443" } else { ":80" });
         let usual = [
-            ("Host", Some(self.origin.1)),
+            ("Host", host.or(Some(place))),
             ("User-Agent", Some("dui-check")),
             // Another node on this host must not give the check its default token.
             ("X-Dui-Check", Some("1")),
@@ -210,6 +213,19 @@ mod tests {
                 status,
                 "{answer}"
             );
+        }
+    }
+
+    #[test]
+    fn the_host_has_a_port_only_if_that_is_unusual() {
+        for (origin, host) in [
+            (("http", "localhost:80"), "localhost"),
+            (("https", "[::1]:443"), "[::1]"),
+            (("https", "db:80"), "db:80"),
+            (("http", "db:8080"), "db:8080"),
+        ] {
+            let text = Request::new(&Check::default(), origin, "/").text();
+            assert!(text.contains(&format!("Host: {host}\r\n")), "{text}");
         }
     }
 
