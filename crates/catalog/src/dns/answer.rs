@@ -165,7 +165,7 @@ impl Answer<'_> {
             0,
         ));
         let (section, data) = match (subject, query.query_type) {
-            (Subject::Zone, RecordType::SOA) => (Section::Answer, soa),
+            (Subject::Zone, RecordType::SOA | RecordType::ANY) => (Section::Answer, soa),
             (Subject::Zone, RecordType::NS) => (Section::Answer, RData::NS(NS(server.clone()))),
             _ => (Section::Authority, soa),
         };

@@ -4,6 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use http::Uri;
 
+use super::subject::names_service;
 use crate::catalog::Listed;
 use crate::record::is_host;
 
@@ -73,6 +74,9 @@ impl Endpoint {
         Self {
             host: match listed.instance.address.as_str() {
                 "" => Host::Address(listed.node.address.ip()),
+                own if names_service(own, &listed.instance.name) => {
+                    Host::Address(listed.node.address.ip())
+                }
                 own => Host::of(own),
             },
             service: Some((listed.instance.port as u16, listed.weight())),

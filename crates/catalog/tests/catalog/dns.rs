@@ -105,6 +105,7 @@ fn each_form_of_a_name_has_its_records() {
         ("dui.", RecordType::NS, "ns.dui."),
         ("ns.consul.", A, "10.0.0.0"),
         ("dui.", SOA, "ns.dui. dui. 1 3600 600 86400 0"),
+        ("dui.", RecordType::ANY, "ns.dui. dui. 1 3600 600 86400 0"),
     ] {
         let answer = ask(&site, &query(name, kind, None));
         assert_eq!(texts(&answer.answers), records, "{name}");
@@ -203,6 +204,8 @@ fn a_name_in_our_zones_comes_with_its_records_and_a_circle_ends() {
         ("b", "bo.lan.node.dui."),
         ("c", "d.service.dui"),
         ("d", "c.service.dui"),
+        ("e", "e.service.dui"),
+        ("f", "F.service.dc1.consul."),
     ] {
         site.register(0, json!({"name": name, "port": 1, "address": address}));
     }
@@ -223,6 +226,9 @@ fn a_name_in_our_zones_comes_with_its_records_and_a_circle_ends() {
         ]
     );
     assert_eq!(chain("c.service.dui.").len(), 2);
+    for own in ["e.service.dui.", "f.service.dui."] {
+        assert_eq!(chain(own), [format!("{own} 10.0.0.0")]);
+    }
     for (name, kind, address) in [
         ("b.service.dui.", RecordType::SRV, "10.0.0.1"),
         ("dui.", RecordType::NS, "10.0.0.0"),
