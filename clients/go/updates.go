@@ -154,6 +154,9 @@ func (k knownEntries) list(f *follower[ConsistentEntry], c *Client, prefix strin
 func (k knownEntries) tell(f *follower[ConsistentEntry], change ChangeKind, entry ConsistentEntry) {
 	switch mark := [2]uint64{entry.Revision, maphash.Bytes(k.seed, entry.Value)}; {
 	case change != Put:
+		if _, isKnown := k.marks[entry.Key]; !isKnown {
+			return
+		}
 		delete(k.marks, entry.Key)
 	case k.marks[entry.Key] == mark:
 		return

@@ -105,6 +105,13 @@ class Mistakes(Story):
             told = self.town.attempt(self.here, "delete", "--prefix", "shop/", "--consistent").stderr
             self.assertEqual("only a backup" in told, size > 1, told)
 
+    def test_keys_that_are_no_text_keep_different_names(self):
+        shop = self.alone()
+        for key in "YS/+", "YS//":
+            shop.etcd("kv/put", key=key)
+        listed = self.lines(self.here, "list", "--consistent", "--json", "a/")
+        self.assertEqual([it["key"] for it in listed], ["a/\ufffdfe", "a/\ufffdff"])
+
     def test_the_record_of_a_job_blocks_no_lock_above_it(self):
         self.alone()
         self.dui("lock", "jobs/nightly", "--cooldown", "1s", "--", "true")

@@ -13,7 +13,7 @@ use crate::entry::ChangeKind;
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ConsistentEntry {
     /// The key. A client of etcd's API may have written a key that is not UTF-8.
-    /// Then U+FFFD replaces the invalid bytes.
+    /// Then each invalid byte is U+FFFD and two hex digits.
     #[cfg_attr(feature = "openapi", schema(example = "config/limits"))]
     pub key: String,
     /// The value: arbitrary bytes, at most 1.5 MiB. In JSON it is `value` or `value_base64`.

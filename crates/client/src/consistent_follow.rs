@@ -164,10 +164,7 @@ impl ConsistentFollow {
                 let hash = self.hasher.hash_one((it.revision, it.value.as_bytes()));
                 self.known.insert(it.key.clone(), hash) != Some(hash)
             }
-            Update::Deleted(it) => {
-                self.known.remove(&it.key);
-                true
-            }
+            Update::Deleted(it) => self.known.remove(&it.key).is_some(),
             Update::Complete => true,
         }
     }

@@ -11,7 +11,7 @@ use crate::path::query;
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[non_exhaustive]
 pub struct KeyPage {
-    /// The keys, ordered by their bytes. U+FFFD replaces bytes that are not UTF-8.
+    /// The keys, ordered by their bytes. A byte that is not UTF-8 is U+FFFD and two hex digits.
     pub keys: Vec<String>,
     /// One prefix for each group of keys that have the separator after the requested prefix. It
     /// ends with the separator.

@@ -21,7 +21,7 @@ class KeyPage:
     """A page of keys. It can be short or empty although more pages follow."""
 
     keys: list[str]
-    """The keys, ordered by their bytes. U+FFFD replaces bytes that are not UTF-8."""
+    """The keys, ordered by their bytes. A byte that is not UTF-8 is U+FFFD and two hex digits."""
     prefixes: list[str]
     """One prefix for each group of keys that have the separator after the requested prefix. It ends with the
     separator."""

@@ -148,8 +148,8 @@ class ConsistentFollow(Follower[ConsistentEntry]):
             self._ready.append(Put(entry))
 
     def _delete(self, entry: ConsistentEntry) -> None:
-        self._known.pop(entry.key, None)
-        self._ready.append(Deleted(entry))
+        if self._known.pop(entry.key, None) is not None:
+            self._ready.append(Deleted(entry))
 
     async def _begin_again(self) -> None:
         old, self._changes = self._changes, self._api.follow(consistent=self._prefix)

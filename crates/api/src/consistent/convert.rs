@@ -3,8 +3,9 @@
 use dui_client::{Code, ConsistentEntry};
 use dui_kv::{RangeRequest, Record, prefix_range};
 
+use crate::exchange::key_text::key_text;
 use crate::exchange::refusal::Refusal;
-use crate::shared::entry_json::value_bytes;
+use crate::shared::entry_json::{text_bytes, value_bytes};
 
 /// The JSON size of an entry, excluding its key and its value.
 const REST: usize = 256;
@@ -12,7 +13,7 @@ const REST: usize = 256;
 pub(crate) fn entry(record: Record) -> ConsistentEntry {
     let kv = record.fields();
     ConsistentEntry {
-        key: String::from_utf8_lossy(kv.key).into_owned(),
+        key: key_text(kv.key),
         value: kv.value.to_vec().into(),
         revision: number(kv.mod_revision),
         create_revision: number(kv.create_revision),
@@ -24,7 +25,8 @@ pub(crate) fn entry(record: Record) -> ConsistentEntry {
 /// The approximate size of the entry as JSON, in bytes.
 pub(crate) fn json_bytes(record: &Record) -> usize {
     let kv = record.fields();
-    REST + value_bytes(kv.key) + value_bytes(kv.value)
+    let key = str::from_utf8(kv.key).map_or_else(|_| text_bytes(&key_text(kv.key)), text_bytes);
+    REST + key + value_bytes(kv.value)
 }
 
 /// Converts a revision, a version or an entry count to `u64`. The managers never use
@@ -105,7 +107,7 @@ mod tests {
             mod_revision: 7,
             ..Default::default()
         }));
-        assert_eq!((&*shown.key, shown.revision), ("a\u{fffd}", 7));
+        assert_eq!((&*shown.key, shown.revision), ("a\u{fffd}ff", 7));
         assert_eq!(shown.value.as_bytes(), [0xff]);
         assert_eq!(shown.lease, None);
     }

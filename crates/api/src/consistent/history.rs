@@ -15,6 +15,7 @@ use crate::app::App;
 use crate::exchange::answer::Json;
 use crate::exchange::extract::Query;
 use crate::exchange::in_flight::InFlight;
+use crate::exchange::key_text::key_text;
 use crate::exchange::openapi::{AgreedReads, Always};
 use crate::exchange::refusal::Refusal;
 use crate::exchange::target::MaybeTarget;
@@ -156,7 +157,7 @@ fn version(it: Version) -> PastVersion {
             .is_err()
             .then(|| Binary(it.key.to_vec())),
         entry: ConsistentEntry {
-            key: String::from_utf8_lossy(&it.key).into(),
+            key: key_text(&it.key),
             value: it.value.to_vec().into(),
             revision: number(it.revision),
             create_revision: number(it.create_revision),

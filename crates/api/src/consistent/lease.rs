@@ -15,6 +15,7 @@ use super::convert::{lease, lease_id, number};
 use crate::app::App;
 use crate::exchange::answer::Json;
 use crate::exchange::extract::{Query, Segment};
+use crate::exchange::key_text::key_text;
 use crate::exchange::openapi::{AgreedReads, AgreedWrites, Always};
 use crate::exchange::paging::{Page, PageQuery, Paging};
 use crate::exchange::refusal::Refusal;
@@ -85,14 +86,14 @@ pub(crate) async fn read(
     if state.granted_ttl == 0 {
         return Err(unread(LeaseNotFound.into()));
     }
-    let keys = state.keys.iter().map(|key| String::from_utf8_lossy(key));
+    let keys = state.keys.iter().map(|key| key_text(key));
     let mut details = LeaseDetails::default();
     Lease {
         id: details.id,
         ttl_ms: details.ttl_ms,
     } = shown(id, state.granted_ttl);
     details.remaining_ms = state.left_ms;
-    details.keys = keys.map(String::from).collect();
+    details.keys = keys.collect();
     details.key_count = state.key_count;
     Ok(Json(details))
 }

@@ -10,6 +10,7 @@ use dui_client::{Binary, Code, KeyPage};
 use serde::{Deserialize, Serialize};
 use utoipa::IntoParams;
 
+use crate::exchange::key_text::key_text;
 use crate::exchange::listing::{self, PAGE_BYTES};
 use crate::exchange::refusal::Refusal;
 
@@ -155,11 +156,11 @@ impl KeyPager {
             self.examined += 1;
             self.examined_bytes += key.len();
             let name = folder.unwrap_or(key);
-            let text = String::from_utf8_lossy(name);
+            let text = key_text(name);
             if folder.is_some() {
-                self.page.prefixes.push(text.into_owned());
+                self.page.prefixes.push(text);
             } else if self.filter.passes(&text) {
-                self.page.keys.push(text.into_owned());
+                self.page.keys.push(text);
             }
             name.clone_into(self.after.get_or_insert_default());
         }

@@ -10,6 +10,7 @@ pub(crate) mod few;
 pub(crate) mod flat;
 pub(crate) mod in_flight;
 pub(crate) mod key_pager;
+pub(crate) mod key_text;
 pub(crate) mod listing;
 pub(crate) mod octets;
 pub(crate) mod openapi;

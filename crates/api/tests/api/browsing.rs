@@ -125,7 +125,7 @@ async fn a_cursor_survives_a_compaction_and_keys_that_are_no_text() {
         service.put(key, "x").await.unwrap();
     }
     let query = KeyQuery::default().separator("/").limit(1);
-    let expected = ["\u{fffd}", "\u{fffd}/ \u{fffd}\u{fffd}/"];
+    let expected = ["\u{fffd}ff", "\u{fffd}fe/ \u{fffd}ff\u{fffd}ff/"];
     assert_eq!(all(&di.client, true, &query, 1).await, expected);
 
     let first = di.client.consistent_keys(&query, None).await.unwrap();
@@ -134,7 +134,7 @@ async fn a_cursor_survives_a_compaction_and_keys_that_are_no_text() {
     ann.client.compact(newest as u64).await.unwrap();
     let cursor = first.cursor.as_deref();
     let second = di.client.consistent_keys(&query, cursor).await.unwrap();
-    assert_eq!(second.keys, ["\u{fffd}"]);
+    assert_eq!(second.keys, ["\u{fffd}ff"]);
     let other = KeyQuery::default();
     let refused = di.client.consistent_keys(&other, cursor).await;
     assert!(refused.unwrap_err().is(Code::BadCursor));
