@@ -123,12 +123,13 @@ pub(crate) async fn list(args: ListArgs) -> Result<(), Failure> {
         Names::of_members(&client).await?
     };
     let (mut left, is_shown) = (args.limit.unwrap_or(usize::MAX), prefix::shown_by(&args));
-    let clock = args.times.clock();
+    let (clock, mut folded) = (args.times.clock(), 0);
     let mut table = Table::new(&["KEY", "VALUE", "BYTES", "TTL", "AT", "BY"]);
     while left > 0
         && let Some(entry) = entries.next().await?
     {
         if !is_shown(&entry.key) {
+            folded += 1;
             continue;
         }
         left -= 1;
@@ -140,6 +141,11 @@ pub(crate) async fn list(args: ListArgs) -> Result<(), Failure> {
     }
     if !args.json {
         screen.print(&table.render(screen.layout()))?;
+    }
+    // With a limit, the count may be only a part.
+    if folded > 0 && left > 0 {
+        let line = format!("and {folded} of dui's own: see \"dui list dui/\"");
+        screen.print(&Text::line(line))?;
     }
     Ok(())
 }

@@ -279,6 +279,11 @@ fn people_see_the_entries_of_nodes_on_request_and_a_pipe_gets_everything_whole()
             "{seen}"
         );
     }
+    let all = seen(&[]);
+    assert!(
+        all.contains("of dui's own") && !all.contains("dui/mine"),
+        "{all}"
+    );
     assert_eq!(seen(&["--count"]).trim(), "1");
     assert!(seen(&["dui/"]).contains("dui/mine") && seen(&["--json"]).contains("dui/mine"));
     let piped = stdout(&ann.ask(&["list"]));
