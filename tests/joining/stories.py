@@ -104,6 +104,12 @@ class Hosts(Story):
             self.fails("on a manager", worker.host, *command)
         self.fails("only managers", worker.host, "backup", "--secrets", self.stage.dir / "secrets")
 
+    def test_commands_find_a_node_on_any_loopback_address(self) -> None:
+        self.network()
+        host = self.town.run(self.host(), "init", "--bind", "127.0.1.1").host
+        for words in ["members"], ["health"], ["lock", "job", "--", self.stage.binary, "rights"], ["leave"]:
+            self.town.dui(host, *words)
+
     def test_a_wrapped_command_reaches_the_same_cluster_with_the_same_rights(self) -> None:
         (manager,) = self.begin(workers=0)
         town = self.town

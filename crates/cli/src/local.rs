@@ -6,8 +6,9 @@
 //! port carries traffic between nodes, not client requests.
 
 use std::collections::BTreeSet;
-use std::fs::read_to_string;
-use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::fs::{File, read_to_string};
+use std::io::{BufRead, BufReader};
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpStream};
 use std::time::Duration;
 
 use dui::host::home::Home;
@@ -24,7 +25,24 @@ const ANSWER_MAX: Duration = Duration::from_millis(200);
 
 /// The address of the node that has the default client port.
 pub(crate) fn usual() -> String {
-    address(enrolled_port().unwrap_or_else(client_port))
+    let port = enrolled_port().unwrap_or_else(client_port);
+    format!("http://{}:{port}", own_ip(port))
+}
+
+/// 127.0.0.1, unless the only listener at `port` is an enrolled node with another loopback address.
+fn own_ip(port: u16) -> Ipv4Addr {
+    if answers(port) {
+        return Ipv4Addr::LOCALHOST;
+    }
+    // The kernel lists the listeners first, and a busy host has many connections.
+    let rows = File::open("/proc/net/tcp").into_iter();
+    let rows = rows.flat_map(|it| BufReader::new(it).lines().skip(1).map_while(Result::ok));
+    let listeners = rows.map_while(|it| listener(&it));
+    let here = listeners.filter(|it| it.port() == port && is_local(it));
+    match Vec::from_iter(here)[..] {
+        [only] if Home::at(Some(only.into())).is_some() => *only.ip(),
+        _ => Ipv4Addr::LOCALHOST,
+    }
 }
 
 /// The port of this host's enrolled node, if the default port has no node.
@@ -56,7 +74,7 @@ pub(crate) fn home(url: &str) -> Option<Home> {
 
 /// The address of the health port of the local node.
 pub(crate) fn health() -> String {
-    address(health_port())
+    format!("http://{}:{}", own_ip(client_port()), health_port())
 }
 
 /// Completes an address that a user has given with the default client port.
@@ -73,14 +91,18 @@ pub(crate) fn health_at(given: &str) -> String {
 /// the address of another local node, and writes a notice to stderr.
 pub(crate) fn any() -> String {
     let usual = enrolled_port().unwrap_or_else(client_port);
-    if !answers(usual)
+    if answers(usual) {
+        return address(usual);
+    }
+    let ip = own_ip(usual);
+    if ip == Ipv4Addr::LOCALHOST
         && let Some(moved) = others(usual).first()
     {
         let line = format!("dui: no node listens on port {usual}; asking the node at port {moved}");
         stderr::write(Text::line(line).as_str());
         return address(*moved);
     }
-    address(usual)
+    format!("http://{ip}:{usual}")
 }
 
 /// The addresses at which nodes on this host might listen. Some addresses might belong to other
@@ -124,20 +146,25 @@ fn others(usual: u16) -> Vec<u16> {
 
 /// Parses a socket table such as `/proc/net/tcp`. Returns the ports that are open on loopback.
 fn ports(table: &str) -> BTreeSet<u16> {
+    let open = table.lines().filter_map(listener).filter(is_local);
+    open.map(|it| it.port()).collect()
+}
+
+/// The address in one row of such a table, unless that is a connection.
+fn listener(row: &str) -> Option<SocketAddrV4> {
     /// The socket states `TCP_LISTEN` and `TCP_CLOSE`. The kernel reports an unconnected UDP socket
     /// as `TCP_CLOSE`.
     const STATES: [&str; 2] = ["0A", "07"];
-    let port = |line: &str| {
-        let mut fields = line.split_whitespace().skip(1);
-        let (ip, port) = fields.next()?.split_once(':')?;
-        let state = fields.nth(1)?;
-        // The kernel prints the address as an integer in native byte order.
-        let ip = Ipv4Addr::from(u32::from_str_radix(ip, 16).ok()?.to_ne_bytes());
-        let fits = STATES.contains(&state) && (ip.is_loopback() || ip.is_unspecified());
-        let port = u16::from_str_radix(port, 16).ok()?;
-        fits.then_some(port)
-    };
-    table.lines().filter_map(port).collect()
+    let mut fields = row.split_whitespace().skip(1);
+    let (ip, port) = fields.next()?.split_once(':')?;
+    fields.nth(1).filter(|it| STATES.contains(it))?;
+    // The kernel prints the address as an integer in native byte order.
+    let ip = Ipv4Addr::from(u32::from_str_radix(ip, 16).ok()?.to_ne_bytes());
+    Some(SocketAddrV4::new(ip, u16::from_str_radix(port, 16).ok()?))
+}
+
+fn is_local(address: &SocketAddrV4) -> bool {
+    address.ip().is_loopback() || address.ip().is_unspecified()
 }
 
 #[cfg(test)]
