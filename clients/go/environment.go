@@ -22,6 +22,7 @@ const fileBytesMax = 4 << 20
 //   - DUI_CLIENT_PORT: the port of an address that has none. Default 7777.
 //   - DUI_TOKEN, or else DUI_TOKEN_FILE: the token. If a node refuses it, the file is read again.
 //   - DUI_CA_FILE: the authority of the nodes; see WithCAFile.
+//   - DUI_SERVER_NAME: the name that their certificates must have, instead of the address.
 //   - DUI_CLIENT_CERT and DUI_CLIENT_KEY: the files of a client certificate.
 func FromEnv() (*Client, error) {
 	client, err := New(addressesOfEnv()...)
@@ -29,6 +30,11 @@ func FromEnv() (*Client, error) {
 		return nil, fmt.Errorf("DUI_ADDR: %w", err)
 	}
 	client.nodes.current.Store(0)
+	if name := os.Getenv("DUI_SERVER_NAME"); name != "" {
+		config := client.tlsConfig()
+		config.ServerName = name
+		client = client.WithTLSConfig(config)
+	}
 	if path := os.Getenv("DUI_CA_FILE"); path != "" {
 		if client, err = client.WithCAFile(path); err != nil {
 			return nil, fmt.Errorf("DUI_CA_FILE: %w", err)

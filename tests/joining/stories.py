@@ -110,6 +110,15 @@ class Hosts(Story):
         for words in ["members"], ["health"], ["lock", "job", "--", self.stage.binary, "rights"], ["leave"]:
             self.town.dui(host, *words)
 
+    def test_a_wrapped_command_verifies_a_host_that_has_its_own_certificate(self) -> None:
+        self.network()
+        town, own = self.town, self.stage.dir / "own"
+        town.dui(self.laptop, "tls", "self-signed", "--name", "dui.example", "--out", own)
+        host = town.run(self.host(), "init", "--tls-cert", own / "server.pem", "--tls-key", own / "server.key").host
+        for key, between in ("outer", []), ("inner", [self.stage.binary, "lock", "inner", "--"]):
+            town.dui(host, "lock", "job", "--", *between, *lab.python_client(), "-c", PYTHON_HEIR, key)
+            self.assertEqual(town.dui(host, "get", key).strip(), "yes")
+
     def test_a_wrapped_command_reaches_the_same_cluster_with_the_same_rights(self) -> None:
         (manager,) = self.begin(workers=0)
         town = self.town

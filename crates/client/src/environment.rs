@@ -24,6 +24,7 @@ impl Client {
     /// | `DUI_CLIENT_PORT` | the port of an address that has none. Default 7777 |
     /// | `DUI_TOKEN`, or else `DUI_TOKEN_FILE` | the token. If a node refuses it, the file is read again |
     /// | `DUI_CA_FILE` | the authority of nodes at `https://` addresses, with the feature `tls` |
+    /// | `DUI_SERVER_NAME` | the name that their certificates must have, instead of the address, likewise |
     /// | `DUI_CLIENT_CERT` and `DUI_CLIENT_KEY` | the files of a client certificate, likewise |
     ///
     /// # Errors
@@ -92,6 +93,11 @@ impl Variables<'_> {
     #[cfg(feature = "tls")]
     fn with_tls(&self, mut client: Client) -> Result<Client, Error> {
         const PAIR: &str = "DUI_CLIENT_CERT and DUI_CLIENT_KEY";
+        if let Some(name) = Some(self.text("DUI_SERVER_NAME")).filter(|it| !it.is_empty()) {
+            let name = name.try_into().map_err(|why| bad("DUI_SERVER_NAME", why))?;
+            client.reach.server_name = Some(name);
+            client = client.reconnected();
+        }
         if let Some(pem) = self.file("DUI_CA_FILE")? {
             client = client
                 .with_ca(pem.as_bytes())

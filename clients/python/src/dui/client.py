@@ -107,7 +107,8 @@ class Api(Access, Browsing, Monitoring):
         127.0.0.1. An address without a port has `DUI_CLIENT_PORT`, or 7777. The token comes from
         `DUI_TOKEN`, or else `DUI_TOKEN_FILE`. `DUI_CA_FILE`, `DUI_CLIENT_CERT` and `DUI_CLIENT_KEY`
         name the files for TLS. It sends nothing, and raises `BadEnvironment`, which names the variable.
-        If a node refuses the token of the file, the client reads the file again.
+        If a node refuses the token of the file, the client reads the file again. With
+        `DUI_SERVER_NAME`, certificates must have that name instead of the address.
         """
         token, ca_file, pair = environment.token(), environment.variable("DUI_CA_FILE"), environment.certificate_files()
         try:
@@ -123,6 +124,7 @@ class Api(Access, Browsing, Monitoring):
             names = [name for name, files in (("DUI_CA_FILE", ca_file), (environment.PAIR, pair)) if files]
             raise BadEnvironment(f"{', or '.join(names)}: {why}") from why
         client._exchange.nodes.begin_with_first()
+        client._exchange.server_name = environment.variable("DUI_SERVER_NAME")
         if path := environment.token_file():
             client._exchange.token_file = os.path.abspath(path)
         return client

@@ -58,6 +58,7 @@ class Exchange:
         self.http = http
         self.nodes = nodes
         self.token_file: str | None = None
+        self.server_name: str | None = None
         self._token = token
 
     async def ask(self, call: Call, receive: Callable[[Body], Awaitable[T]]) -> T:
@@ -118,7 +119,7 @@ class Exchange:
                 address + call.path,
                 headers={**headers, **call.headers},
                 content=call.body,
-                extensions={"timeout": limits},
+                extensions={"timeout": limits, "sni_hostname": self.server_name},
             )
             response = await self.http.send(request)
         body = Body(self.http, response, address, limits, until)

@@ -11,9 +11,10 @@ use std::time::Duration;
 use dui::files::access::unreadable;
 use dui::files::text_file;
 use dui_api::{BadTls, Tls};
-use dui_client::{Client, SelfInfo};
+use dui_client::{Client, Error, SelfInfo};
 use dui_trust::certificate::{MANAGER_NAME, NODE_NAME};
 use dui_trust::secrets::digest;
+use tokio::time::timeout;
 use zeroize::Zeroizing;
 
 use super::heir;
@@ -113,6 +114,19 @@ impl Target {
         })
     }
 
+    fn at(addresses: &[impl AsRef<str>], at: &Address, token: Option<Secret>) -> Self {
+        Self {
+            addresses: addresses.iter().map(|it| it.as_ref().into()).collect(),
+            at: at.clone(),
+            token,
+            token_file: None,
+            context: None,
+            is_redirected: true,
+            login: None,
+            pin: None,
+        }
+    }
+
     fn has_secret(&self) -> bool {
         self.token.is_some() || self.login.is_some()
     }
@@ -130,7 +144,7 @@ impl Target {
                 self.token = Some(home.token().map_err(Failure::failed)?);
                 self.token_file = home.own_token_file();
             }
-            if is_unset(&self.at.ca_file) {
+            if is_unset(&self.at.ca_file) || self.at.ca_file == Some(home.ca_file().into()) {
                 (self.addresses, self.pin) = (
                     vec![format!("https://{}", home.address)],
                     Some((NODE_NAME, home.pin)),
@@ -165,6 +179,22 @@ impl Target {
             });
         }
         self.client()
+    }
+
+    /// Whether the nodes show a certificate of the cluster's authority only to those who ask for the
+    /// pinned name. So does a node with `--tls-cert`.
+    pub(super) async fn needs_name(&self, ca_file: &Path) -> bool {
+        let mut unpinned = Self::at(&self.addresses, &self.at, None);
+        unpinned.at.ca_file = Some(ca_file.into());
+        let (Ok(client), Some(token)) = (unpinned.anonymous(), &self.token) else {
+            return false;
+        };
+        let asking = async { client.with_token(token)?.this().await };
+        // The name works in any case, so it is also the choice without an answer.
+        matches!(
+            timeout(ANSWER_MAX, asking).await,
+            Ok(Err(Error::Untrusted { .. })) | Err(_)
+        )
     }
 
     fn anonymous(&self) -> Result<Client, Failure> {
@@ -273,18 +303,7 @@ pub(crate) fn client_at(
     at: &Address,
     token: Option<Secret>,
 ) -> Result<Client, Failure> {
-    let addresses = addresses.iter().map(|it| it.as_ref().into()).collect();
-    Target {
-        addresses,
-        at: at.clone(),
-        token,
-        token_file: None,
-        context: None,
-        is_redirected: true,
-        login: None,
-        pin: None,
-    }
-    .client()
+    Target::at(addresses, at, token).client()
 }
 
 /// Returns the addresses that the user has given. An empty `DUI_ADDR` counts as not set.

@@ -20,19 +20,28 @@ impl Heritage {
         // Only a context has the digest of an authority, so the command needs that context.
         let context = target
             .context
+            .clone()
             .filter(|_| target.pin.is_some_and(|(name, _)| name == MANAGER_NAME));
         let ca_file = match (&context, target.pin) {
             (Some(name), _) => context::ca_file(name, client).await,
             (None, Some(_)) => local::home(client.address())
                 .map(|it| it.ca_file())
                 .filter(|it| File::open(it).is_ok()),
-            (None, None) => target.at.ca_file.map(PathBuf::from),
+            (None, None) => target.at.ca_file.clone().map(PathBuf::from),
+        };
+        let server_name = match (target.pin, &ca_file) {
+            (Some((name, _)), Some(ca)) => target.needs_name(ca).await.then(|| name.into()),
+            _ => None,
         };
         let addresses = Some(target.addresses.join(",")).filter(|it| !it.is_empty());
         let mut variables = vec![
             ("DUI_ADDR", addresses.map(OsString::from)),
             ("DUI_CONTEXT", context.map(OsString::from)),
             ("DUI_CA_FILE", ca_file.and_then(whole)),
+            (
+                "DUI_SERVER_NAME",
+                server_name.or_else(|| own("DUI_SERVER_NAME")),
+            ),
             ("DUI_CLIENT_CERT", target.at.client_cert.and_then(whole)),
             ("DUI_CLIENT_KEY", target.at.client_key.and_then(whole)),
         ];

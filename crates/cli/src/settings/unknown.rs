@@ -12,7 +12,8 @@ use super::table::TABLE;
 const SECRETS: [&str; 4] = ["DUI_KEY", "DUI_USER", "DUI_TOKEN", "DUI_PASSWORD"];
 
 /// The environment variables that `dui lock` and `dui elect` pass to the user's command.
-const LOCK: [&str; 4] = [
+const LOCK: [&str; 5] = [
+    "DUI_SERVER_NAME",
     "DUI_LOCK",
     "DUI_SLOT",
     "DUI_INHERITED",
