@@ -34,11 +34,13 @@ def main(show):
     for end, name in ENDS.items():
         what = f"{name} of the leader: longest pause of puts"
         is_aim = end == signal.SIGTERM
-        show.judge(f"{what}, with etcd's client", ours[end], "ms", table="leader", peer="etcd", theirs=theirs[end],
+        # `etcd-speed` publishes the pause at SIGTERM, on a disk.
+        table = "" if end == signal.SIGTERM else "leader"
+        show.judge(f"{what}, with etcd's client", ours[end], "ms", table=table, peer="etcd", theirs=theirs[end],
                    median_max=round(statistics.median(theirs[end]), 1), is_aim=is_aim)
         show.figure("leader", f"{name} of the leader: failed puts, with etcd's client", "puts", ours_failed[end],
                     "etcd", theirs_failed[end])
-        show.judge(f"{what}, with dui's client", own[end], "ms", table="leader", median_max=MEDIAN_MS[end],
+        show.judge(f"{what}, with dui's client", own[end], "ms", table=table, median_max=MEDIAN_MS[end],
                    is_aim=is_aim)
 
 

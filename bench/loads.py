@@ -9,7 +9,7 @@ import statistics
 import tempfile
 import time
 import typing
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterator, Sequence
 
 from bench import rivals
 from bench.rivals import Rival, Setup
@@ -138,10 +138,10 @@ def leader_stop(store: Rival) -> Sample:
     return {"pause": told["gap_ms"]}
 
 
-def alternate(clusters: Sequence[Rival], rounds: int, measure: Callable[..., Sample],
+def alternate(clusters: Sequence[Hashable], rounds: int, measure: Callable[..., Sample],
               *arguments: typing.Any) -> list[Series]:
     """The samples of each cluster. The order turns in each round, so a drift of the machine meets all alike."""
-    series: dict[Rival, Series] = {store: {} for store in clusters}
+    series: dict[Hashable, Series] = {store: {} for store in clusters}
     for number in range(rounds):
         for store in clusters[::-1 if number % 2 else 1]:
             for quantity, value in measure(store, *arguments).items():

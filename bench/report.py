@@ -10,11 +10,11 @@ from collections.abc import Iterable, Sequence
 from bench import bars
 from tests.compat.releases import RELEASES
 from tests.harness import lab, runner
-from tests.harness.result import HOLDS, Figure, Result, Samples
+from tests.harness.result import HOLDS, Figure, Result, Samples, release
 
 RESULTS, PAGE, README = "bench/results", "docs/benchmarks.md", "README.md"
 TABLES = ("members", "leader", "aims", "strain", "shared", "services", "dashboard", "memory", "start", "containers",
-          "suites")
+          "suites", "natives", "ways")
 # These tables have a chart with this title. A figure named "ROW: COLUMN" is one of their cells.
 GRIDS = {"put": "Puts", "get": "Linearizable gets", "held": "Memory of a member after the load"}
 # The figures that the README repeats, with their programs.
@@ -66,7 +66,9 @@ def cells(figure: Figure, with_range: bool) -> list[str]:
 def ratio(figure: Figure) -> str:
     if (times := figure.ratio) is None:
         return ""
-    judgement = "equal" if times == 1 else "better" if (times > 1) == figure.more_is_better else "**worse**"
+    if figure.is_within_noise:
+        return f"{number(times)}, equal"
+    judgement = "better" if (times > 1) == figure.more_is_better else "**worse**"
     return f"{number(times)}, {judgement}"
 
 
@@ -175,19 +177,27 @@ def quoted(finding: str) -> str:
 
 
 def shortfalls(result: Result) -> list[str]:
-    """The failed checks of a run, and those of its missed aims that no table shows."""
-    shown = tuple(f"{figure.what}: {figure.ratio:g} times" for figure in result.figures if figure.meets_aim is False)
-    lines = [f"  - Failed: {quoted(failure)}" for failure in result.failures]
-    lines += [f"  - **Missed aim**: {quoted(miss)}" for miss in result.misses if not miss.startswith(shown)]
-    if not lines and result.verdict == HOLDS:
+    if result.verdict == HOLDS:
         return []
     passed = result.checks - len(result.failures)
-    return [f"- {link(result)} **{result.verdict}**: {passed} of {result.checks} checks pass.", *lines]
+    when = "" if result.is_of(release()) else ", in a run on an earlier or unknown version"
+    return [f"- {link(result)} **{result.verdict}**: {passed} of {result.checks} checks pass{when}.",
+            *(f"  - Failed: {quoted(failure)}" for failure in result.failures)]
+
+
+def misses(result: Result) -> list[str]:
+    """The missed aims that no table shows."""
+    shown = tuple(f"{figure.what}: {figure.ratio:g} times" for figure in result.figures if figure.meets_aim is False)
+    return [f"- {link(result)}: {quoted(miss)}" for miss in result.misses if not miss.startswith(shown)]
 
 
 def verdicts(kind: str, programs: list[str], results: dict[str, Result]) -> str:
     runs = [results[name] for name in programs if name in results]
-    summary = f"{sum(run.verdict == HOLDS for run in runs)} of {len(programs)} {kind} held in their last run."
+    current = [run for run in runs if run.is_of(release())]
+    summary = (f"{len(current)} of {len(programs)} {kind} ran on a build of {release()}, "
+               f"and {sum(run.verdict == HOLDS for run in current)} of those held.")
+    if earlier := len(runs) - len(current):
+        summary += f" {earlier} have only a result of an earlier or unknown version."
     if missing := [code(name) for name in programs if name not in results]:
         summary += f" **Not run** ({len(missing)} of {len(programs)}): {', '.join(missing)}."
     return "\n".join([summary, "", *(line for run in runs for line in shortfalls(run))]).rstrip()
@@ -246,6 +256,7 @@ class Report:
         page = {name: block + sources(name, results.values()) for name, block in page.items()}
         for kind, programs in ("benchmarks", self.benchmarks), ("long tests", self.tests):
             page[kind] = verdicts(kind, programs, results)
+        page["misses"] = "\n".join(line for result in results.values() for line in misses(result)) or "None."
         blocks = {self.root / PAGE: page, self.root / README: {"figures": headlines(results)}}
         charts = {self.root / f"docs/benchmarks/{name}.svg": bars.chart(GRIDS[name], "etcd", compared(panels), number)
                   for name, panels in grids.items() if panels}

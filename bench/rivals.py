@@ -15,7 +15,7 @@ import statistics
 import tempfile
 import time
 import typing
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from tests.harness import crowd, distance, lab, net, nodes, stores, verdict
 
@@ -109,12 +109,7 @@ class Rival(stores.OnHosts):
         return sum(time.clock_gettime(crowd.cpu_clock(pid)) for pid in self.pids)
 
     def settle(self) -> None:
-        """Waits for the work that follows a load, such as snapshots."""
-        for _ in range(round(QUIET_S_MAX / QUIET_S)):
-            before = self.cpu_s()
-            lab.pause(QUIET_S)
-            if self.cpu_s() - before < QUIET * QUIET_S:
-                return
+        settle(self.cpu_s)
 
     def term(self) -> int:
         self.leader()
@@ -169,6 +164,15 @@ class Etcd(Rival, stores.EtcdOnHosts):
 
     def gateway(self, host: net.Host) -> str:
         return f"{host.ip}:{HEALTH_PORT}" if self.setup.encrypted else place(host)
+
+
+def settle(cpu_s: Callable[[], float]) -> None:
+    """Waits for the work that follows a load, such as snapshots."""
+    for _ in range(round(QUIET_S_MAX / QUIET_S)):
+        before = cpu_s()
+        lab.pause(QUIET_S)
+        if cpu_s() - before < QUIET * QUIET_S:
+            return
 
 
 def place(host: net.Host) -> str:

@@ -25,7 +25,7 @@ WORDS = {PASSED: "passed", FAILED: "failed", SKIPPED: "skipped"}
 
 
 def root() -> pathlib.Path:
-    return peers.unpacked("go", *PACKAGES, go_libraries=True)
+    return peers.unpacked("go", *PACKAGES, libraries=True)
 
 
 def sources(package: str) -> pathlib.Path:

@@ -56,8 +56,8 @@ def unpacked_etcd(suite: str = ETCD_SUITE) -> pathlib.Path:
     return unpacked("etcd", "etcd-server", "etcd-client", suite=suite) / "usr/bin"
 
 
-def unpacked(name: str, *packages: str, go_libraries: bool = False, suite: str = ETCD_SUITE) -> pathlib.Path:
-    """Unpacks packages of a later Debian once, and returns their root. `go_libraries` adds those that they depend on.
+def unpacked(name: str, *packages: str, libraries: bool = False, suite: str = ETCD_SUITE) -> pathlib.Path:
+    """Unpacks packages of a later Debian once, and returns their root. `libraries` adds those that they depend on.
 
     apt gets its own sources and state, so the packages of the machine do not change.
     """
@@ -84,10 +84,10 @@ def unpacked(name: str, *packages: str, go_libraries: bool = False, suite: str =
             apt = ["apt-get", "-qq", *(f"-o{option}={value}" for option, value in options.items())]
             subprocess.run([*apt, "update"], check=True)
             wanted = set(packages)
-            if go_libraries:
+            if libraries:
                 plan = subprocess.check_output([*apt, "install", "--simulate", "--no-install-recommends", *packages],
                                                text=True)
-                wanted.update(re.findall(r"^Inst (golang-\S+-dev) ", plan, re.MULTILINE))
+                wanted.update(re.findall(r"^Inst (golang-\S+-dev|lib\S+-java) ", plan, re.MULTILINE))
             subprocess.run([*apt, "download", *sorted(wanted)], cwd=work, check=True)
             for package in work.glob("*.deb"):
                 subprocess.run(["dpkg-deb", "--extract", package, work / "root"], check=True)

@@ -7,6 +7,7 @@ import pathlib
 import platform
 import re
 import statistics
+import tomllib
 import typing
 from collections.abc import Sequence
 
@@ -44,6 +45,12 @@ class Figure:
         return float(f"{self.ours.median / self.theirs.median:.3g}") if self.theirs and self.theirs.median else None
 
     @property
+    def is_within_noise(self) -> bool:
+        """Whether the median of one side lies in the range of the other."""
+        pairs = [(self.ours, self.theirs), (self.theirs, self.ours)] if self.theirs else []
+        return self.ratio == 1 or any(other.lowest <= one.median <= other.highest for one, other in pairs)
+
+    @property
     def more_is_better(self) -> bool:
         """Requests per second and passed tests are gains. All other units measure a cost."""
         return self.unit in ("/s", "tests")
@@ -76,6 +83,11 @@ class Result:
     figures: list[Figure]
     #: The aims that the run did not reach. They do not decide the verdict.
     misses: list[str] = dataclasses.field(default_factory=list)
+    #: The version in the checkout. A simulation has no binary that would print it.
+    release: str = ""
+
+    def is_of(self, version: str) -> bool:
+        return version in ([it.split()[1] for it in self.versions] or [self.release])
 
     @property
     def verdict(self) -> str:
@@ -99,6 +111,12 @@ class Result:
         if stated != result.verdict:
             raise ValueError(f"{path} says '{stated}', but its checks give '{result.verdict}'")
         return result
+
+
+def release() -> str:
+    """The version of this checkout."""
+    manifest = pathlib.Path(__file__).parents[2] / "Cargo.toml"
+    return str(tomllib.loads(manifest.read_text(encoding="utf-8"))["workspace"]["package"]["version"])
 
 
 def hardware() -> str:

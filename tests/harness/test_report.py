@@ -11,7 +11,7 @@ from bench import bars
 from bench.report import PAGE, README, RESULTS, Report
 from tests.compat.releases import RELEASES
 from tests.harness.lab import REPO
-from tests.harness.result import Figure, Result, Samples
+from tests.harness.result import Figure, Result, Samples, release
 
 RATE = Figure("shared", "write to memory", "/s", Samples.of([57_554, 50_000, 60_000]), "Redis", Samples.of([80_000]))
 RESULT = Result("entries-speed", "make bench BENCH=entries-speed", "2026-01-02", "7 cores",
@@ -59,8 +59,8 @@ class Generator(unittest.TestCase):
     def test_a_failure_names_no_commit_of_a_release(self) -> None:
         page = self.publish(failures=[f"{release.commit} lost a key" for release in RELEASES])[0]
         self.assertIn("`an earlier release lost a key` (see [Upgrade](upgrade.md))", page)
-        for release in RELEASES:
-            self.assertNotIn(release.commit, page)
+        for earlier in RELEASES:
+            self.assertNotIn(earlier.commit, page)
 
     def test_less_of_a_cost_is_better(self):
         self.assertIn("0.719, better", self.publish(figures=[dataclasses.replace(RATE, unit="bytes/s")])[0])
@@ -84,11 +84,19 @@ class Generator(unittest.TestCase):
     def test_a_failure_replaces_a_success(self):
         self.publish()
         page = self.publish(failures=["too slow"])[0]
-        self.assertRegex(page, r"(?s)0 of 2 benchmarks held.*falls short\*\*: 1 of 2.*too slow")
+        self.assertRegex(page, r"(?s)and 0 of those held.*falls short\*\*: 1 of 2.*too slow")
         self.assertIn("7.0.15, [**falls short**](#failures)", page)
 
     def test_a_run_that_holds_shows_its_missed_aims(self) -> None:
-        self.assertRegex(self.publish(misses=["too slow"])[0], r"(?s)holds\*\*: 2 of 2.*Missed aim\*\*: `too slow`")
+        self.assertRegex(self.publish(misses=["too slow"])[0], r"<!-- misses -->\s+- .entries-speed.*: `too slow`")
+
+    def test_only_a_run_on_this_version_counts(self) -> None:
+        for count, version in enumerate(["0.2.0", release()]):
+            page = self.publish(versions=[f"dui {version} (3f2a9c0d5e6b)"], release=release())[0]
+            self.assertIn(f"{count} of 2 benchmarks ran on a build of {release()}, and {count} of those held", page)
+
+    def test_a_ratio_within_the_noise_is_equal(self) -> None:
+        self.assertIn("0.975, equal", self.publish(figures=[dataclasses.replace(RATE, theirs=Samples.of([59_000]))])[1])
 
     def test_a_trial_and_an_unknown_binary_are_no_evidence(self):
         for changes in {"trials": ["short"]}, {"versions": ["dui 0.2.0"]}, {"versions": []}:

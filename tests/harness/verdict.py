@@ -19,7 +19,7 @@ from collections.abc import Sequence
 
 from tests.harness.lab import REPO, CannotRun, Stage, binary, enter_namespace, out
 from tests.harness.nodes import Cluster, FellShort
-from tests.harness.result import HOLDS, Figure, Result, Samples, hardware
+from tests.harness.result import HOLDS, Figure, Result, Samples, hardware, release
 
 FAILURE_CHARS_MAX = 240
 # The reasons why this run is only a trial. See `amount`.
@@ -145,7 +145,7 @@ class Show(Stage):
             name=self.name, command=shlex.join([*map("=".join, _variables.items()), *command]),
             date=datetime.date.today().isoformat(), hardware=hardware(), versions=list(dict.fromkeys(_versions)),
             checkout=self.checkout, peers=_peers, conditions=self.limits, checks=self.checks, failures=failures,
-            trials=_trials, figures=self.figures, misses=self.misses)
+            trials=_trials, figures=self.figures, misses=self.misses, release=release())
 
     def end(self):
         """Ends every process of the show. Keeps the logs only if the show has failed."""

@@ -24,7 +24,7 @@ DIFFERENT = {"TestAPI_SessionNodeChecks": 538, "TestAPI_SessionServiceChecks": 6
 
 def main(show):
     lab.need("go", "apt-get install golang-go")
-    root = peers.unpacked("consul", *DEBIAN, go_libraries=True, suite="bullseye")
+    root = peers.unpacked("consul", *DEBIAN, libraries=True, suite="bullseye")
     verdict.peer("consul", str(root / "usr/bin/consul"), "version")
     program, gopath = root / "api.test", root / "usr/share/gocode"
     subprocess.run(["go", "test", "-c", "-vet=off", "-o", program, PACKAGE], cwd=root, check=True,

@@ -1,0 +1,112 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"io"
+	"log"
+	"net"
+	"os"
+	"strings"
+	"time"
+
+	dui "github.com/buming/dui/clients/go"
+	"github.com/go-zookeeper/zk"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// A store is one connection, with the default settings of its client.
+type store struct {
+	// The result rises with each put of the key.
+	put   func(key string, value []byte) (uint64, error)
+	get   func(key string) ([]byte, error)
+	close func()
+}
+
+var ctx = context.Background()
+
+func dial(system string, places []string) store {
+	var config *tls.Config
+	if *caFile != "" {
+		config = &tls.Config{RootCAs: x509.NewCertPool()}
+		config.RootCAs.AppendCertsFromPEM(must(os.ReadFile(*caFile)))
+	}
+	open, isKnown := map[string]func([]string, *tls.Config) store{
+		"dui": openDui, "nats": openNats, "zookeeper": openZooKeeper,
+	}[system]
+	if !isKnown {
+		log.Fatalf("there is no store %q", system)
+	}
+	return open(places, config)
+}
+
+func openDui(places []string, config *tls.Config) store {
+	client := must(dui.New(places...)).WithTLSConfig(config).WithToken(*token)
+	return store{
+		put: func(key string, value []byte) (uint64, error) {
+			written, err := client.PutConsistent(ctx, key, value, nil)
+			return written.Revision, err
+		},
+		get: func(key string) ([]byte, error) {
+			entry, err := client.GetConsistent(ctx, key, nil)
+			if entry == nil {
+				return nil, err
+			}
+			return entry.Value, nil
+		},
+		// Its idle connections end by themselves.
+		close: func() {},
+	}
+}
+
+func openNats(places []string, config *tls.Config) store {
+	connection := must(nats.Connect(strings.Join(places, ","), nats.Secure(config), nats.Token(*token)))
+	streams := must(jetstream.New(connection))
+	bucket, err := streams.KeyValue(ctx, "bench")
+	// A new cluster refuses the bucket until its members know one another.
+	for tries := 0; err != nil && tries < 20; tries++ {
+		time.Sleep(500 * time.Millisecond)
+		bucket, err = streams.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "bench", Replicas: 3})
+	}
+	check(err)
+	return store{
+		put: func(key string, value []byte) (uint64, error) { return bucket.Put(ctx, key, value) },
+		get: func(key string) ([]byte, error) {
+			entry, err := bucket.Get(ctx, key)
+			if err != nil {
+				return nil, err
+			}
+			return entry.Value(), nil
+		},
+		close: connection.Close,
+	}
+}
+
+func openZooKeeper(places []string, config *tls.Config) store {
+	secure := func(network, address string, _ time.Duration) (net.Conn, error) {
+		return tls.DialWithDialer(&net.Dialer{Timeout: 10 * time.Second}, network, address, config)
+	}
+	connection, _, err := zk.Connect(places, 30*time.Second, zk.WithDialer(secure), zk.WithLogger(log.New(io.Discard, "", 0)))
+	check(err)
+	return store{
+		put: func(key string, value []byte) (uint64, error) {
+			stat, err := connection.Set("/"+key, value, -1)
+			if errors.Is(err, zk.ErrNoNode) {
+				_, err = connection.Create("/"+key, value, 0, zk.WorldACL(zk.PermAll))
+				return 1, err
+			}
+			if err != nil {
+				return 0, err
+			}
+			return uint64(stat.Mzxid), nil
+		},
+		get: func(key string) ([]byte, error) {
+			value, _, err := connection.Get("/" + key)
+			return value, err
+		},
+		close: connection.Close,
+	}
+}
