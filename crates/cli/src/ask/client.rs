@@ -11,7 +11,7 @@ use std::time::Duration;
 use dui::files::access::unreadable;
 use dui::files::text_file;
 use dui_api::{BadTls, Tls};
-use dui_client::{Client, Error, SelfInfo};
+use dui_client::{Client, Error, Probe, SelfInfo};
 use dui_trust::certificate::{MANAGER_NAME, NODE_NAME};
 use dui_trust::secrets::digest;
 use tokio::time::timeout;
@@ -186,14 +186,14 @@ impl Target {
     pub(super) async fn needs_name(&self, ca_file: &Path) -> bool {
         let mut unpinned = Self::at(&self.addresses, &self.at, None);
         unpinned.at.ca_file = Some(ca_file.into());
-        let (Ok(client), Some(token)) = (unpinned.anonymous(), &self.token) else {
+        // Without the pin, a stolen worker could answer. So it must get no token.
+        let Ok(client) = unpinned.anonymous() else {
             return false;
         };
-        let asking = async { client.with_token(token)?.this().await };
         // The name works in any case, so it is also the choice without an answer.
-        matches!(
-            timeout(ANSWER_MAX, asking).await,
-            Ok(Err(Error::Untrusted { .. })) | Err(_)
+        !matches!(
+            timeout(ANSWER_MAX, client.probe(Probe::Ready)).await,
+            Ok(Ok(()) | Err(Error::Problem(_) | Error::NotUnderstood { .. }))
         )
     }
 
