@@ -37,11 +37,10 @@ pub(super) struct Recording<'a> {
 impl<'a> Recording<'a> {
     pub(super) async fn begin(client: &'a Client, lock: &Lock, cooldown: Duration) -> Option<Self> {
         if let Some((outer, _)) = lock.name().rsplit_once('/')
-            && let Ok(Ok(report)) = timeout(WRITE_MAX, client.health_report()).await
-            && report.cluster_version.is_some_and(|it| it < KNOWN_SINCE)
+            && cluster_version(client).await < Some(KNOWN_SINCE)
         {
             warn(&format!(
-                "this run is not recorded: before cluster version {KNOWN_SINCE}, the record would block the lock '{outer}'"
+                "this run is not recorded: the cluster version may be below {KNOWN_SINCE}, where the record would block the lock '{outer}'"
             ));
             return None;
         }
@@ -187,6 +186,11 @@ async fn read(client: &Client, name: &str) -> Result<Option<Runs>, Error> {
         Err(error) if error.is(Code::RoleTooLow) || error.is(Code::BadKey) => Ok(None),
         entry => Ok(entry?.and_then(|it| Runs::parse(it.value.as_bytes()))),
     }
+}
+
+async fn cluster_version(client: &Client) -> Option<u32> {
+    let report = timeout(WRITE_MAX, client.health_report()).await;
+    report.ok()?.ok()?.cluster_version
 }
 
 fn now_ms() -> u64 {

@@ -93,7 +93,7 @@ async fn compare(args: &ImportArgs, store: &Store, losses: &mut Losses) -> Resul
         return Ok(plan.show(true)?);
     }
     let (added, removed) = plan.added_and_removed();
-    if losses.may_be_error && added > 0 && removed > 2 * (count - added) {
+    if losses.may_be_error && plan.puts().next().is_some() && removed > 2 * (count - added) {
         return Err(Failure::failed(format!(
             "the source lacks {removed} of the present keys, and may be an error message, so nothing was changed: check it with --dry-run, and pass it as a file"
         )));

@@ -41,7 +41,7 @@ impl Plan {
     pub(in crate::ask) async fn apply(&self, client: &Client, again: &str) -> Result<(), Failure> {
         let (all, usual) = (self.edits.len(), Limits::default().operations());
         let undo = escape(&format!(
-            "to undo it: {}",
+            "while the history lasts, to undo it: {}",
             undo_command(&self.prefix, self.revision)
         ));
         // After `kill -9`, nothing more can be said.
@@ -64,7 +64,10 @@ impl Plan {
                 Err(Failure { code, text }) => {
                     bar.clear();
                     let undo = if done > 0 {
-                        format!("; {undo}")
+                        format!(
+                            "; {}",
+                            escape(&way_back(client, &self.prefix, self.revision).await)
+                        )
                     } else {
                         String::new()
                     };

@@ -27,8 +27,10 @@ pub(in crate::ask) async fn way_back(client: &Client, prefix: &str, revision: u6
     if matches!(read, Ok(Err(error)) if error.is(Code::Compacted)) {
         return "the history no longer has the old values, so only a backup undoes it".into();
     }
-    let doubt = match store.is_some_and(|it| it.bytes > it.quota_bytes / 4) {
-        true => "above a quarter of the quota, only a backup has the old values; otherwise, ",
+    let doubt = match store.is_none_or(|it| it.bytes > it.quota_bytes / 4) {
+        true => {
+            "if the old values exceed a quarter of the quota, only a backup has them; otherwise, "
+        }
         false => "",
     };
     format!("{doubt}to undo it: {}", undo_command(prefix, revision))
