@@ -60,6 +60,8 @@ pub use consistent::history::history_page;
 #[doc(hidden)]
 pub use consul::files::ConsulFiles;
 pub use control::doctor::diagnosis;
+#[doc(hidden)]
+pub use exchange::key_text::key_text;
 pub use log_limit::LogLimit;
 pub use routes::{client_router, health_router};
 pub use server::port::Port;

@@ -53,7 +53,7 @@ impl Kv {
     pub(crate) fn entry(self) -> ConsistentEntry {
         ConsistentEntry {
             lease: self.lease_id(),
-            key: String::from_utf8_lossy(&self.key).into_owned(),
+            key: dui_api::key_text(&self.key),
             value: self.value.into(),
             revision: self.mod_revision.cast_unsigned(),
             create_revision: self.create_revision.cast_unsigned(),

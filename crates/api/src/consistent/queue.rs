@@ -21,6 +21,7 @@ use crate::access::permit::Permit;
 use crate::app::App;
 use crate::exchange::answer::Json;
 use crate::exchange::building::Attempt;
+use crate::exchange::key_text::key_text;
 use crate::exchange::paging::{PageQuery, Paging};
 use crate::exchange::refusal::{Refusal, short};
 
@@ -97,7 +98,7 @@ pub(super) async fn take(
     }
     Ok(Json(HeldLock {
         name,
-        key: String::from_utf8_lossy(&standing.key).into_owned(),
+        key: key_text(&standing.key),
         token: number(standing.revision),
         lease: lease_id(wanted.lease),
     }))
@@ -251,7 +252,7 @@ fn shown(queue: Queue, now_ms: u64) -> LockQueue {
     let mut waiting = holders.split_off(slots);
     waiting.truncate(WAITING_MAX);
     LockQueue {
-        name: String::from_utf8_lossy(&name).into_owned(),
+        name: key_text(&name),
         holders,
         waiting,
         waiting_count: count.saturating_sub(slots as u64),
@@ -264,7 +265,7 @@ fn place(shown: Shown, now_ms: u64) -> LockPlace {
         None => shown.value,
     };
     LockPlace {
-        key: String::from_utf8_lossy(&shown.key).into_owned(),
+        key: key_text(&shown.key),
         token: number(shown.create_revision),
         revision: number(shown.mod_revision),
         lease: lease_id(shown.lease),

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 /// A byte that is not UTF-8 becomes U+FFFD and two hexadecimal digits, so such keys stay apart.
-pub(crate) fn key_text(key: &[u8]) -> String {
+pub fn key_text(key: &[u8]) -> String {
     let mut text = String::with_capacity(key.len());
     for chunk in key.utf8_chunks() {
         text.push_str(chunk.valid());

@@ -20,7 +20,7 @@ impl Plan {
         let held = self
             .held
             .iter()
-            .map(|it| format!("= {}", String::from_utf8_lossy(&it.key)));
+            .map(|it| format!("= {}", dui_api::key_text(&it.key)));
         screen.print(&held.map(Text::line).collect())?;
         let count = |mark| self.edits.iter().filter(|it| it.mark() == mark).count();
         let sum = match ['+', '~', '-'].map(count) {
@@ -53,7 +53,7 @@ impl Edit {
     }
 
     fn text(&self, with_values: bool) -> Text {
-        let mut head = format!("{} {}", self.mark(), String::from_utf8_lossy(&self.key));
+        let mut head = format!("{} {}", self.mark(), dui_api::key_text(&self.key));
         if let (old, new) = self.flags()
             && old != new
         {
