@@ -38,7 +38,7 @@ impl Answer<'_> {
 
     /// Adds the records of one name. Returns the endpoints that have found room.
     fn add(&self, packet: &mut Packet<'_>, name: &Name, all: Vec<Endpoint>) -> Vec<Endpoint> {
-        let mut all = self.select(all);
+        let mut all = self.select(all.into_iter().map(|it| it.under(name)).collect());
         let fits = |it: &&Endpoint| {
             let record = self
                 .data(it)
@@ -132,7 +132,7 @@ impl Answer<'_> {
         let hosts: BTreeSet<Host> = self
             .endpoints_of(name)
             .into_iter()
-            .map(|it| it.host)
+            .map(|it| it.under(name).host)
             .collect();
         hosts.into_iter().all(|host| match host {
             Host::Address(ip) => add_address(packet, name.clone(), ip),

@@ -2,9 +2,9 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use hickory_proto::rr::Name;
 use http::Uri;
 
-use super::subject::names_service;
 use crate::catalog::Listed;
 use crate::record::is_host;
 
@@ -30,6 +30,8 @@ pub struct Endpoint {
     pub(super) host: Host,
     /// The port and the weight, if there is an SRV record.
     pub(super) service: Option<(u16, u16)>,
+    /// For an instance with a host name: the address of its node.
+    node: Option<IpAddr>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,7 +58,11 @@ impl Endpoint {
             (is_host(host).then(|| Host::of(host))?, url.port_u16())
         };
         let service = port.map(|port| (port, 1));
-        Some(Self { host, service })
+        Some(Self {
+            host,
+            service,
+            node: None,
+        })
     }
 
     pub(super) fn is_named(&self) -> bool {
@@ -67,20 +73,32 @@ impl Endpoint {
         Self {
             host: Host::Address(ip),
             service: None,
+            node: None,
         }
     }
 
     pub(super) fn of(listed: &Listed) -> Self {
+        let node = listed.node.address.ip();
+        let host = match listed.instance.address.as_str() {
+            "" => Host::Address(node),
+            own => Host::of(own),
+        };
         Self {
-            host: match listed.instance.address.as_str() {
-                "" => Host::Address(listed.node.address.ip()),
-                own if names_service(own, &listed.instance.name) => {
-                    Host::Address(listed.node.address.ip())
-                }
-                own => Host::of(own),
-            },
+            node: matches!(host, Host::Name(_)).then_some(node),
+            host,
             service: Some((listed.instance.port as u16, listed.weight())),
         }
+    }
+
+    /// This endpoint as a record of `owner`. A name that would point to itself stands for the node.
+    pub(super) fn under(mut self, owner: &Name) -> Self {
+        if let (Some(node), Host::Name(name)) = (self.node.take(), &self.host)
+            && Name::from_labels(name.split_terminator('.').map(str::as_bytes))
+                .is_ok_and(|it| it == *owner)
+        {
+            self.host = Host::Address(node);
+        }
+        self
     }
 }
 

@@ -90,19 +90,6 @@ pub(super) fn of(name: &Name, datacenter: &str) -> Option<(&'static str, Subject
     Some((zone, subject))
 }
 
-/// Whether `host` is a name of this service, in any datacenter. As the address of one of
-/// its instances, it would lead in a circle.
-pub(super) fn names_service(host: &str, service: &str) -> bool {
-    let Some((inner, zone)) = host.trim_end_matches('.').rsplit_once('.') else {
-        return false;
-    };
-    if !ZONES.iter().any(|it| it.eq_ignore_ascii_case(zone)) {
-        return false;
-    }
-    let is_own = |name: &str| name.eq_ignore_ascii_case(&format!("{service}.service"));
-    is_own(inner) || inner.rsplit_once('.').is_some_and(|it| is_own(it.0))
-}
-
 /// The name whose subject is [`Subject::Server`].
 pub(super) fn server_of(zone: &str) -> Option<Name> {
     Name::from_labels([SERVER.as_bytes(), zone.as_bytes()]).ok()

@@ -204,6 +204,7 @@ fn a_name_in_our_zones_comes_with_its_records_and_a_circle_ends() {
         ("b", "bo.lan.node.dui."),
         ("c", "d.service.dui"),
         ("d", "c.service.dui"),
+        ("g", "g.service.dc2.consul"),
         ("e", "e.service.dui"),
         ("f", "F.service.dc1.consul."),
     ] {
@@ -226,7 +227,15 @@ fn a_name_in_our_zones_comes_with_its_records_and_a_circle_ends() {
         ]
     );
     assert_eq!(chain("c.service.dui.").len(), 2);
-    for own in ["e.service.dui.", "f.service.dui."] {
+    assert_eq!(
+        chain("f.service.dui.")[1].to_lowercase(),
+        "f.service.dc1.consul. 10.0.0.0"
+    );
+    assert_eq!(
+        chain("g.service.dui."),
+        ["g.service.dui. g.service.dc2.consul."]
+    );
+    for own in ["e.service.dui.", "f.service.dc1.consul."] {
         assert_eq!(chain(own), [format!("{own} 10.0.0.0")]);
     }
     for (name, kind, address) in [
