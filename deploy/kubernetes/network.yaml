@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dui
     app.kubernetes.io/instance: dui
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   podSelector:
     matchLabels:

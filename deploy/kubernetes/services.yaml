@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dui
     app.kubernetes.io/instance: dui
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/component: nodes
 spec:
   clusterIP: None
@@ -30,7 +30,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dui
     app.kubernetes.io/instance: dui
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   type: ClusterIP
   selector:

@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dui
     app.kubernetes.io/instance: dui
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   replicas: 2
   selector:
@@ -19,7 +19,7 @@ spec:
       labels:
         app.kubernetes.io/name: dui
         app.kubernetes.io/instance: dui
-        app.kubernetes.io/version: "0.3.0"
+        app.kubernetes.io/version: "0.4.0"
         app.kubernetes.io/component: worker
     spec:
       # dui does not use the API of Kubernetes, and needs no variables for its services.
@@ -47,7 +47,7 @@ spec:
               app.kubernetes.io/component: worker
       containers:
         - name: dui
-          image: dui:0.3.0
+          image: dui:0.4.0
           imagePullPolicy: IfNotPresent
           args: ["run", "--token-file", "/secrets/tokens"]
           env:

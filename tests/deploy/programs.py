@@ -126,7 +126,7 @@ def with_kubernetes(show, cluster):
     def delete(pod):
         cluster.sh(f"kubectl delete {pod} --wait=false")
 
-    for image, name in ("dui", "dui:0.3.0"), (IMAGE, "dui-programs:latest"):
+    for image, name in ("dui", "dui:0.4.0"), (IMAGE, "dui-programs:latest"):
         cluster.load(image)
         cluster.sh(f"ctr --namespace k8s.io images tag --force docker.io/library/{image}:latest "
                    f"docker.io/library/{name}")
