@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use dui_core::{EndOfStream, StreamId};
-use tokio::io::Interest;
+use tokio::io::{Interest, Ready};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -211,8 +211,14 @@ pub(super) async fn run(
         };
         let write_by = outgoing.as_ref().map(|(_, by)| *by);
         let deadline = read_by.into_iter().chain(write_by).min();
+        let ready = async {
+            match ahead.has_bytes() {
+                true => Ok(Ready::READABLE | Ready::WRITABLE),
+                false => socket.ready(interest).await,
+            }
+        };
         let ready = tokio::select! {
-            ready = socket.ready(interest) => ready,
+            ready = ready => ready,
             frame = queue.recv(), if outgoing.is_none() => match frame {
                 Some(frame) => {
                     let Some(sealed) = sealing.seal(frame) else {
@@ -245,8 +251,7 @@ pub(super) async fn run(
             }
         }
         if ready.is_readable() || ready.is_read_closed() {
-            match incoming.step(|buffer| ahead.read(buffer, |into| socket.try_read_vectored(into)))
-            {
+            match incoming.step(|buffer| ahead.read_from(&socket, buffer)) {
                 Ok(Step::Frame(frame)) => {
                     let Some(frame) = sealing.open(frame) else {
                         return Some(EndOfStream::Broken);

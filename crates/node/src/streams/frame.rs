@@ -7,6 +7,10 @@
 use std::collections::VecDeque;
 use std::io::{self, IoSlice, IoSliceMut, Read};
 
+use socket2::SockRef;
+use tokio::io::Interest;
+use tokio::net::TcpStream;
+
 /// The maximum size of an encrypted frame in bytes, without its length prefix. A frame is one Noise
 /// message.
 pub(super) const WIRE_BYTES_MAX: usize = 65_535;
@@ -78,23 +82,43 @@ impl Incoming {
 }
 
 /// Reads more than it is asked for, so that small frames and their lengths share one system call.
-///
-/// It calls `read` only when it has no bytes left. So tokio reports the socket as readable for as
-/// long as bytes are left.
 #[derive(Debug, Default)]
 pub(super) struct ReadAhead(VecDeque<u8>);
 
 impl ReadAhead {
-    pub(super) fn read(
+    /// While bytes are left, the caller must not wait for the socket.
+    pub(super) fn has_bytes(&self) -> bool {
+        !self.0.is_empty()
+    }
+
+    /// A short read has emptied the socket. Tokio is told so, or it would need another system call
+    /// to find that out.
+    pub(super) fn read_from(&mut self, socket: &TcpStream, buffer: &mut [u8]) -> io::Result<usize> {
+        let room = buffer.len() + AHEAD_BYTES;
+        self.read(buffer, |into| {
+            let mut short = None;
+            let read = socket.try_io(Interest::READABLE, || {
+                let length = (&*SockRef::from(socket)).read_vectored(into)?;
+                short = (1..room).contains(&length).then_some(length);
+                short.map_or(Ok(length), |_| Err(io::ErrorKind::WouldBlock.into()))
+            });
+            short.map_or(read, Ok)
+        })
+    }
+
+    fn read(
         &mut self,
         buffer: &mut [u8],
         read: impl FnOnce(&mut [IoSliceMut<'_>]) -> io::Result<usize>,
     ) -> io::Result<usize> {
-        if !self.0.is_empty() {
-            return self.0.read(buffer);
+        if self.has_bytes() {
+            let read = self.0.read(buffer);
+            if !self.has_bytes() {
+                // An idle stream holds no buffer.
+                self.0 = VecDeque::new();
+            }
+            return read;
         }
-        // An idle stream holds no buffer.
-        self.0 = VecDeque::new();
         let mut ahead = [0; AHEAD_BYTES];
         let length = read(&mut [IoSliceMut::new(buffer), IoSliceMut::new(&mut ahead)])?;
         self.0.extend(&ahead[..length.saturating_sub(buffer.len())]);
@@ -200,6 +224,29 @@ mod tests {
         }
         assert_eq!(seen, frames);
         assert_eq!(calls, 2);
+    }
+
+    #[tokio::test]
+    async fn a_short_read_misses_neither_later_bytes_nor_the_end() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut other = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let ((socket, _), mut ahead) = (listener.accept().await.unwrap(), ReadAhead::default());
+        other.write_all(b"ab").unwrap();
+        socket.readable().await.unwrap();
+        let (mut byte, mut seen) = ([0], Vec::new());
+        assert_eq!(ahead.read_from(&socket, &mut byte).unwrap(), 1);
+        assert!(socket.try_io(Interest::READABLE, || Ok(())).is_err());
+        other.write_all(b"c").unwrap();
+        drop(other);
+        loop {
+            seen.push(byte[0]);
+            if !ahead.has_bytes() {
+                socket.readable().await.unwrap();
+            }
+            if ahead.read_from(&socket, &mut byte).unwrap() == 0 {
+                break assert_eq!(seen, b"abc");
+            }
+        }
     }
 
     #[test]

@@ -86,11 +86,13 @@ impl Tunnel {
     /// tunnel.
     fn poll_frame(&mut self, context: &mut Context<'_>) -> Poll<io::Result<bool>> {
         loop {
-            ready!(self.socket.poll_read_ready(context))?;
-            match self.incoming.step(|buffer| {
-                self.ahead
-                    .read(buffer, |into| self.socket.try_read_vectored(into))
-            }) {
+            if !self.ahead.has_bytes() {
+                ready!(self.socket.poll_read_ready(context))?;
+            }
+            match self
+                .incoming
+                .step(|buffer| self.ahead.read_from(&self.socket, buffer))
+            {
                 Ok(Step::Frame(sealed)) => {
                     let frame = self.sealing.open(sealed);
                     (self.frame, self.read) = (frame.ok_or(io::ErrorKind::InvalidData)?, 0);
