@@ -26,6 +26,7 @@ mod reader;
 mod real;
 #[cfg(test)]
 mod tests;
+mod unchanged;
 mod writer;
 
 pub use directory::{

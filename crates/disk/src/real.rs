@@ -20,6 +20,7 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Instant;
 
 use nix::errno::Errno;
 use nix::fcntl::OFlag;
@@ -28,6 +29,7 @@ use nix::sys::statvfs::statvfs;
 use crate::directory::{Disk, DiskFile, Reader};
 use crate::missing::Missing;
 use crate::placed::ReadAt;
+use crate::unchanged::{Unchanged, mark_of};
 
 /// A directory on a real disk.
 #[derive(Debug)]
@@ -39,6 +41,7 @@ pub struct Directory {
     depth: usize,
     /// The files that must exist, by name.
     held: Mutex<BTreeMap<String, Held>>,
+    unchanged: Mutex<Option<Unchanged>>,
     #[cfg(any(test, feature = "memory"))]
     full: std::sync::atomic::AtomicBool,
 }
@@ -58,6 +61,7 @@ impl Directory {
             outer: None,
             depth: 1,
             held: Mutex::default(),
+            unchanged: Mutex::default(),
             #[cfg(any(test, feature = "memory"))]
             full: Default::default(),
         }
@@ -142,6 +146,29 @@ impl Directory {
         }
     }
 
+    fn check_own(&self) -> io::Result<()> {
+        let held = self.held();
+        let each = || {
+            held.iter()
+                .try_for_each(|(name, it)| self.compare(name, it))
+        };
+        let mark = match fs::metadata(&self.path) {
+            // The files tell what is missing.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return each(),
+            found => mark_of(&found?),
+        };
+        let mut unchanged = self
+            .unchanged
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let now = Instant::now();
+        if !unchanged.is_some_and(|it| it.vouches(mark, now)) {
+            each()?;
+            *unchanged = Some(Unchanged::after(*unchanged, mark, now));
+        }
+        Ok(())
+    }
+
     fn check_outer(&self) -> io::Result<()> {
         let Some(outer) = &self.outer else {
             return Ok(());
@@ -223,9 +250,7 @@ impl Disk for Directory {
     }
 
     fn check(&self) -> io::Result<()> {
-        for (name, held) in &*self.held() {
-            self.compare(name, held)?;
-        }
+        self.check_own()?;
         self.check_outer()
     }
 
@@ -436,6 +461,20 @@ mod tests {
         let missing = Missing::of(&error).unwrap();
         let name = missing.file.file_name().unwrap();
         (name.to_string_lossy().into_owned(), missing.here)
+    }
+
+    #[test]
+    fn a_file_is_missed_at_once_in_a_directory_that_was_long_unchanged() {
+        let base = tempfile::tempdir().unwrap();
+        let directory = Directory::new(base.path());
+        put(&directory, "a", b"1").unwrap();
+        let mark = mark_of(&fs::metadata(base.path()).unwrap());
+        let known = || *directory.unchanged.lock().unwrap();
+        while !known().is_some_and(|it| it.vouches(mark, Instant::now())) {
+            directory.check().unwrap();
+        }
+        fs::remove_file(base.path().join("a")).unwrap();
+        assert_eq!(missing(&directory), ("a".into(), true));
     }
 
     #[test]
