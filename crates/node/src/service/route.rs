@@ -324,7 +324,7 @@ impl Service {
             Some(Path::Link(link)) => {
                 let mut channel = link.open(method, &self.credentials(), is_impatient);
                 channel.client = self.client.clone();
-                channel.send(&call.encoded(), 0).await.map_err(|error| {
+                channel.request(&call.encoded()).await.map_err(|error| {
                     match error.is_interruption() {
                         // The leader cannot have executed a request whose end it lacks.
                         true => Error::NotLeader,

@@ -27,6 +27,7 @@ use std::{io, mem};
 use prost::bytes::{Buf, BufMut, Bytes};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{Notify, Semaphore};
+use tokio::task::yield_now;
 use tokio::time::sleep;
 
 use super::method::Method;
@@ -373,7 +374,27 @@ impl Part {
 impl Channel {
     /// Sends a part of a message, which `left` bytes will follow. After an error, the other side
     /// lacks the end of the part.
-    pub(crate) async fn send(&self, mut bytes: &[u8], left: usize) -> Result<(), Error> {
+    pub(crate) async fn send(&self, bytes: &[u8], left: usize) -> Result<(), Error> {
+        self.queue(bytes, left).await?;
+        self.link.queued.notify_one();
+        Ok(())
+    }
+
+    /// Sends a whole request. On a busy link, this thread first reads its other clients, so that
+    /// their requests share one wake-up of the writer, one packet, and one round at the leader.
+    pub(crate) async fn request(&self, bytes: &[u8]) -> Result<(), Error> {
+        self.queue(bytes, 0).await?;
+        if self.link.state().slots.len() > 1 {
+            yield_now().await;
+        }
+        if !self.link.state().out.is_empty() {
+            self.link.queued.notify_one();
+        }
+        Ok(())
+    }
+
+    /// The caller must wake the writer for the last frame.
+    async fn queue(&self, mut bytes: &[u8], left: usize) -> Result<(), Error> {
         loop {
             let wanted = bytes.len().min(WINDOW_BYTES);
             let allowed = self.until(|slot| {
@@ -393,10 +414,10 @@ impl Channel {
                 state.permits += permits;
                 state.push(DATA, self.id, (rest.len() + left) as u64, part);
             }
-            self.link.queued.notify_one();
             if rest.is_empty() {
                 return Ok(());
             }
+            self.link.queued.notify_one();
             bytes = rest;
         }
     }

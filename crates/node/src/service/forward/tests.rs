@@ -33,7 +33,7 @@ fn pair() -> (Arc<Link>, UnboundedReceiver<(Channel, Vec<u8>)>) {
 
 async fn ask(link: &Arc<Link>, is_impatient: bool) -> Channel {
     let channel = link.clone().open(Method::Put, &[], is_impatient);
-    channel.send(b"hi", 0).await.unwrap();
+    channel.request(b"hi").await.unwrap();
     channel
 }
 
@@ -135,4 +135,17 @@ async fn a_replaced_leader_finishes_a_large_answer() {
     link.abandon();
     let (sent, got) = tokio::join!(answering.send(&large, 0), begun.whole());
     assert!(sent.is_ok() && got.unwrap() == large);
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_that_gather_wait_for_no_ping() {
+    let ((link, mut accepted), began) = (pair(), tokio::time::Instant::now());
+    let _first = ask(&link, false).await;
+    let _answering = accepted.recv().await;
+    let _others = tokio::join!(ask(&link, false), ask(&link, false));
+    for _ in 0..2 {
+        let (channel, _) = accepted.recv().await.unwrap();
+        assert_eq!(channel.message().await.unwrap(), "hi");
+    }
+    assert_eq!(began.elapsed(), Duration::ZERO);
 }
