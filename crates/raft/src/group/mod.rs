@@ -25,6 +25,7 @@ mod handicap;
 mod holding_back;
 mod link;
 mod network;
+mod pace;
 mod parts;
 mod peers;
 mod pipeline;

@@ -3,7 +3,7 @@
 //! openraft gives us a stream of requests, and creates each one when we pull it. The later we pull,
 //! the larger the batch. The first request of a stream travels alone, because it finds out whether
 //! the logs match. If no records are about to leave, a request without records (a *notice*) tells
-//! the follower of a commit at once.
+//! the follower of a commit. [`Pace`] says when.
 //!
 //! Only the first request reports a conflict. A later one may just have overtaken the request before
 //! it, and openraft would conclude that the follower has lost records. So a later conflict fails the
@@ -19,6 +19,7 @@ use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use tokio::time::{Instant, sleep_until};
 
 use super::link::{Link, RpcResult, last_of, result_of, unreachable};
+use super::pace::Pace;
 use super::probes;
 use super::transfer::Transfer;
 use crate::bugs::CopyBug;
@@ -51,6 +52,7 @@ pub(super) async fn open<'a>(
             sent: VecDeque::new(),
             vote: first.vote,
             held_until: Instant::now(),
+            pace: Pace::new(Instant::now()),
             last,
         });
         outcome = Some(result_of(&first, response));
@@ -124,6 +126,7 @@ struct Pipeline<'a, S> {
     sent: VecDeque<Sent>,
     vote: Vote,
     held_until: Instant,
+    pace: Pace,
     /// The last record that was sent.
     last: Option<LogId>,
 }
@@ -146,7 +149,11 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<'_, S> {
         while self.requests.is_some() || !self.sent.is_empty() {
             check_kept(self.link, self.sent.front().and_then(|sent| sent.first))?;
             let changed = log.changed();
-            let (held_until, holds) = (self.held_until, Instant::now() < self.held_until);
+            let held_until = match log.position().1 > self.last {
+                true => self.held_until,
+                false => self.pace.quiet_until(),
+            };
+            let holds = Instant::now() < held_until;
             let pulls = self.pulls(holds);
             let is_held = !pulls && self.pulls(false);
             tokio::select! {
@@ -182,7 +189,7 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<'_, S> {
         match self.transfer.window() {
             // An older manager does not keep requests in order.
             None if batches > 0 => false,
-            _ if !has_records => self.sent.len() - batches < NOTICES_MAX,
+            _ if !has_records => !holds && self.sent.len() - batches < NOTICES_MAX,
             None => true,
             Some(window) => {
                 !holds
@@ -199,7 +206,9 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<'_, S> {
         self.transfer.push(call);
         self.sent.push_back(Sent { first, last });
         if first.is_some() {
-            self.held_until = Instant::now() + HOLD_MAX;
+            let now = Instant::now();
+            self.held_until = now + HOLD_MAX;
+            self.pace.handle_batch(now);
         }
         self.last = last;
         Ok(())
