@@ -38,7 +38,8 @@ run:
 		--config 'target."cfg(unix)".rustflags=["-Copt-level=0"]' -- up
 
 install:
-	@RUSTFLAGS='$(STATIC_FLAGS)' cargo install --locked --path crates/cli --target $(MACHINE)-unknown-linux-gnu
+	@RUSTFLAGS='$(STATIC_FLAGS)' cargo install --locked --path crates/cli --profile local \
+		--target $(MACHINE)-unknown-linux-gnu
 
 # Needs neither root nor Docker.
 check: fmt deny clippy
