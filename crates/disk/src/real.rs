@@ -121,6 +121,7 @@ impl Directory {
             _file: file.try_clone()?,
         };
         self.held().insert(name.into(), held);
+        *self.unchanged() = None;
         Ok(())
     }
 
@@ -157,10 +158,7 @@ impl Directory {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return each(),
             found => mark_of(&found?),
         };
-        let mut unchanged = self
-            .unchanged
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut unchanged = self.unchanged();
         let now = Instant::now();
         if !unchanged.is_some_and(|it| it.vouches(mark, now)) {
             each()?;
@@ -183,6 +181,12 @@ impl Directory {
             }),
             None => error,
         })
+    }
+
+    fn unchanged(&self) -> MutexGuard<'_, Option<Unchanged>> {
+        self.unchanged
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     fn held(&self) -> MutexGuard<'_, BTreeMap<String, Held>> {
@@ -469,8 +473,8 @@ mod tests {
         let directory = Directory::new(base.path());
         put(&directory, "a", b"1").unwrap();
         let mark = mark_of(&fs::metadata(base.path()).unwrap());
-        let known = || *directory.unchanged.lock().unwrap();
-        while !known().is_some_and(|it| it.vouches(mark, Instant::now())) {
+        let known = || *directory.unchanged();
+        while mark.3 != 0 && !known().is_some_and(|it| it.vouches(mark, Instant::now())) {
             directory.check().unwrap();
         }
         fs::remove_file(base.path().join("a")).unwrap();

@@ -39,7 +39,9 @@ impl Unchanged {
     }
 
     pub(crate) fn vouches(&self, mark: Mark, now: Instant) -> bool {
-        mark == self.mark && self.last - self.first >= WHILE && now - self.last < WHILE
+        // A file system that keeps whole seconds has a far longer tick.
+        let is_fine = mark.3 != 0;
+        is_fine && mark == self.mark && self.last - self.first >= WHILE && now - self.last < WHILE
     }
 }
 
@@ -57,5 +59,7 @@ mod tests {
         assert!(lasting.vouches(mark, now + WHILE / 2));
         assert!(!lasting.vouches(mark, now + WHILE) && !lasting.vouches(other, now));
         assert!(!Unchanged::after(Some(lasting), other, now).vouches(other, now));
+        let mark = (1, 2, 3, 0);
+        assert!(!Unchanged { mark, ..lasting }.vouches(mark, now));
     }
 }
