@@ -13,8 +13,9 @@ const IS_SIMULATED: bool = cfg!(all(feature = "simulation", not(test)));
 /// A longer pause between two batches ends a run.
 const PAUSE_MAX: Duration = Duration::from_millis(if IS_SIMULATED { 30 } else { 3 });
 const RUN_MIN: u32 = if IS_SIMULATED { 2 } else { 16 };
-/// If a run ends with its first held notice, the client has probably waited for the follower. Then
-/// no run begins for this long.
+/// If a run ends within so many held notices, its client has probably waited for the follower.
+const FEW: u32 = 4;
+/// No run begins for this long after that.
 const REST: Duration = Duration::from_secs(1);
 
 /// The current run of batches to one follower.
@@ -36,7 +37,7 @@ impl Pace {
 
     pub(super) fn handle_batch(&mut self, now: Instant) {
         let goes_on = now - self.last < PAUSE_MAX;
-        if !goes_on && self.batches == RUN_MIN {
+        if !goes_on && (RUN_MIN..RUN_MIN + FEW).contains(&self.batches) {
             self.rests_until = now + REST;
         }
         self.batches = match goes_on && now >= self.rests_until {
