@@ -11,6 +11,7 @@ import tempfile
 from collections.abc import Callable
 
 from bench import wrk
+from bench.fleet import Fleet
 from bench.redis import Redis
 from tests.harness import lab, nodes, verdict
 
@@ -32,9 +33,10 @@ def main(show: verdict.Show) -> None:
 
 
 def measure(show: verdict.Show, disk: str) -> None:
-    scripts, ours = wrk.scripts(show), start(show, disk)
+    tls, files = show.certificates("localhost")
+    scripts, ours = wrk.scripts(show), start(show, disk, tls, files / "ca.pem")
     redis, synced = Redis(show, 16_379), Redis(show, 16_380, "--dir", disk, "--appendonly", "yes",
-                                               "--appendfsync", "always")
+                                               "--appendfsync", "always", tls=files)
     redis.fill()
     synced.fill()
 
@@ -54,24 +56,24 @@ def measure(show: verdict.Show, disk: str) -> None:
     rates = in_turn({"dui": lambda: BATCH * rate("dui", "batch"), "Redis": lambda: redis.rate("set", 10**6, BATCH)})
     show.figure("shared", f"write to memory, {BATCH} at a time", "/s", rates["dui"], "Redis", rates["Redis"])
     at_least(show, "writes in batches, beside single writes of Redis", rates["dui"], single["put"]["Redis"], BATCH_MIN)
-    rates = in_turn({"dui": lambda: rate("disk", "put"), "Redis": lambda: synced.rate("set", 80_000)})
-    show.figure("shared", "write to disk, with a sync before the answer", "/s", rates["dui"], "Redis", rates["Redis"])
+    rates = in_turn({"dui": lambda: rate("disk", "put"), "Redis": lambda: synced.rate("set", 200_000)})
+    show.figure("shared", "write to disk, on a host of `dui init`", "/s", rates["dui"], "Redis", rates["Redis"])
 
 
-def start(show: verdict.Show, disk: str) -> dict[str, nodes.Node]:
+def start(show: verdict.Show, disk: str, tls: tuple[str, ...], ca: str) -> dict[str, nodes.Node]:
     """Four nodes, each a cluster of its own."""
     token_file, clients = show.tokens()
-    tls, files = show.certificates("localhost")
     cluster = show.cluster(own_addresses=False)
-    flags = {"dui": (), "a token": ("--token-file", token_file), "TLS": tls, "disk": ("--data-dir", f"{disk}/dui")}
+    flags = {"dui": (), "a token": ("--token-file", token_file), "TLS": tls}
     ours = {name: cluster.start(*ALONE, *given) for name, given in flags.items()}
     ours["a token"].headers = lab.bearer(clients["write"])
-    ours["TLS"].tls = ssl.create_default_context(cafile=files / "ca.pem")
+    ours["TLS"].tls = ssl.create_default_context(cafile=ca)
     cluster.wait("the nodes are ready", lambda: all(node.ready for node in cluster.live), 10)
     for guard, refusal in ("a token", 401), ("TLS", 400):
         status, _ = nodes.ask(ours[guard].client, "GET", "/v1/self")
         show.must(status == refusal, f"a request without {guard}: {status}")
-    for node in cluster.live:
+    ours["disk"], = Fleet(show, 1, disk).live
+    for node in ours.values():
         wrk.fill(node)
     return ours
 

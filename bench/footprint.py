@@ -6,8 +6,9 @@ import socket
 import statistics
 import time
 
-from bench import serf
-from tests.harness import crowd, lab, peers, scales, stores, verdict
+from bench import natives, serf
+from bench.fleet import Fleet
+from tests.harness import crowd, lab, nodes, peers, scales, stores, verdict
 
 WORKERS = verdict.scaled(100, least=5)
 SETTLE_S, WINDOW_S = verdict.scaled(15), verdict.scaled(30)
@@ -32,10 +33,10 @@ def main(show: verdict.Show) -> None:
 
 def managers(show: verdict.Show, uncounted: int) -> None:
     costs = []
-    for name, kind in ("dui", stores.DuiWithKeyFiles), ("etcd", stores.Etcd):
+    for name, kind in ("dui", stores.Dui), ("etcd", natives.Etcd):
         store = kind(show, 3, show.dir / name, 20_000)
         store.leader()
-        lab.pause(scales.SETTLE_S)
+        lab.pause(SETTLE_S)
         costs.append(idle([member.pid for member in store.members], WINDOW_S / 3, uncounted))
         store.end()
     for what, unit in UNITS.items():
@@ -44,19 +45,25 @@ def managers(show: verdict.Show, uncounted: int) -> None:
     show.must(most <= MANAGER_MIB_MAX, f"an idle manager: {most:.1f} MiB anonymous; at most {MANAGER_MIB_MAX}")
 
 
-def workers(show: verdict.Show, uncounted: int) -> None:
-    cluster = show.grown(WORKERS)
+def resting(show: verdict.Show, cluster: nodes.Cluster, uncounted: int) -> dict[str, list[float]]:
     lab.pause(SETTLE_S)
-    ours = idle([node.process.pid for node in cluster.live], WINDOW_S, uncounted)
+    costs = idle([node.process.pid for node in cluster.live], WINDOW_S, uncounted)
     failed = cluster.false_failures()
     show.must(not failed, "no idle node is shown `failed`" + lab.listed(failed))
     cluster.confirm(show)
     cluster.end()
+    return costs
+
+
+def workers(show: verdict.Show, uncounted: int) -> None:
+    ours, joined = resting(show, show.grown(WORKERS), uncounted), resting(show, Fleet(show, WORKERS), uncounted)
     agents = serf.Agents(show, WORKERS)
     lab.pause(SETTLE_S)
     theirs = idle([agent.pid for agent in agents.live.values()], WINDOW_S, uncounted)
     for what, unit in UNITS.items():
-        show.figure("memory", f"an idle worker of {WORKERS}: {what}", unit, ours[what], "Serf", theirs[what])
+        show.figure("memory", f"an idle node of {WORKERS}: {what}", unit, joined[what], "Serf", theirs[what])
+    for what, unit in UNITS.items():
+        show.figure("memory", f"the same without managers: {what}", unit, ours[what], "Serf", theirs[what])
     for what, value, most in ((scales.ANONYMOUS, max(ours[scales.ANONYMOUS]), ANONYMOUS_MIB_MAX),
                               (CPU, statistics.mean(ours[CPU]), CPU_PERCENT_MAX),
                               (TRAFFIC, ours[TRAFFIC][0], BYTES_PER_S_MAX)):
@@ -94,8 +101,7 @@ def uncounted_bytes() -> int:
 
 if __name__ == "__main__":
     verdict.run("footprint", main, namespace=False, limits=[
-        f"workers rest for {SETTLE_S} s, and are measured for {WINDOW_S} s; "
-        f"managers for {scales.SETTLE_S} s and {WINDOW_S / 3:.0f} s",
-        f"each worker: anonymous memory <= {ANONYMOUS_MIB_MAX} MiB; each manager: <= {MANAGER_MIB_MAX} MiB",
-        f"mean of the workers: <= {CPU_PERCENT_MAX} % of a core, <= {BYTES_PER_S_MAX} bytes/s",
+        f"nodes rest for {SETTLE_S} s; workers are measured for {WINDOW_S} s, and managers for {WINDOW_S / 3:.0f} s",
+        f"each worker without managers: anonymous <= {ANONYMOUS_MIB_MAX} MiB; each manager: <= {MANAGER_MIB_MAX} MiB",
+        f"mean of these workers: <= {CPU_PERCENT_MAX} % of a core, <= {BYTES_PER_S_MAX} bytes/s",
     ])

@@ -1,10 +1,9 @@
 """How soon the last node learns of a crash, a leave, a silent host, an event or a write, beside Serf.
 
-A new node replaces each one that ends. A silent host is a stopped process whose address
+A new worker replaces each one that ends. A silent host is a stopped process whose address
 a firewall drops, so the others get no FIN, RST or ICMP message.
 """
 
-import http.client
 import random
 import selectors
 import signal
@@ -12,6 +11,7 @@ import socket
 import time
 
 from bench import serf
+from bench.fleet import Fleet
 from tests.harness import lab, net, nodes, peers, verdict
 
 NODES, SMALLER = verdict.scaled(100, least=8), (verdict.scaled(10, least=4), verdict.scaled(30, least=6))
@@ -38,13 +38,13 @@ def main(show: verdict.Show) -> None:
 
 
 def with_dui(show: verdict.Show, size: int) -> dict[str, list[float]]:
-    cluster, killed = show.grown(size), set()
+    cluster, killed = Fleet(show, size), set()
     lab.pause(3)
 
     def end(change: str) -> float:
-        node = random.choice(cluster.live)
+        node = random.choice(cluster.workers)
         cluster.gone(node)
-        before = cause(change, node.process, node.bind, signal.SIGTERM)
+        before = cause(change, node.process, node.peer.rpartition(":")[0], signal.SIGTERM)
         event = "member_left" if change == LEAVE else "member_failed"
         last = cluster.wait(f"all log {event}", lambda: cluster.last(event, cluster.live, before, id=node.id), 30)
         if change != LEAVE:
@@ -52,7 +52,7 @@ def with_dui(show: verdict.Show, size: int) -> dict[str, list[float]]:
         elif node.process.wait(10) != 0:
             raise lab.FellShort(f"{node.name} left with the exit code {node.process.exit}")
         clear(change, node.process)
-        cluster.start("--join", cluster.live[0].peer)
+        cluster.add()
         cluster.wait_all_see_all(30)
         lab.pause(REST_S)
         return lab.ms(last - before)
@@ -137,10 +137,11 @@ def writes(cluster: nodes.Cluster) -> list[float]:
     for number in range(SAMPLES):
         lab.pause(REST_S)
         key, missing = f"sample/{number:03}", set(cluster.live)
-        connection = http.client.HTTPConnection(random.choice(cluster.live).client, timeout=10)
+        origin = random.choice(cluster.live)
+        connection = nodes.connection_to(origin.client, 10, origin.tls)
         connection.connect()
         before = time.monotonic()
-        connection.request("PUT", f"/v1/shared/{key}", b"y" * 64)
+        connection.request("PUT", f"/v1/shared/{key}", b"y" * 64, origin.headers)
         while missing:
             if time.monotonic() - before > 30:
                 raise lab.FellShort(f"{len(missing)} nodes lack {key} after 30 s")
@@ -157,7 +158,8 @@ def writes(cluster: nodes.Cluster) -> list[float]:
 def watch(node: nodes.Node) -> socket.socket:
     host, _, port = node.client.rpartition(":")
     stream = socket.create_connection((host, int(port)), timeout=10)
-    stream.sendall(f"GET /v1/watch?shared=sample/ HTTP/1.1\r\nHost: {node.client}\r\n\r\n".encode())
+    stream.sendall(f"GET /v1/watch?shared=sample/ HTTP/1.1\r\nHost: {node.client}\r\n"
+                   f"Authorization: {node.headers['Authorization']}\r\n\r\n".encode())
     if not any(b"event: complete" in line for line in stream.makefile("rb")):
         raise lab.FellShort(f"{node.name} has ended a watch")
     return stream

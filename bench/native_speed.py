@@ -1,4 +1,4 @@
-"""A cluster of `dui init` beside NATS and ZooKeeper, each through its own Go client, and what a worker and TLS cost.
+"""A cluster of `dui init` beside etcd, NATS and ZooKeeper, each through its Go client; what a worker and TLS cost.
 
 docs/benchmarks.md states the method. The aims are shown, and do not decide the verdict.
 """
@@ -105,7 +105,7 @@ def main(show: verdict.Show) -> None:
         entrants = [ends.enter_context(natives.entrant(show, stores.Dui, home, 20_000))]
         with natives.entrant(show, stores.DuiWithKeyFiles, home, 21_000) as plain:
             ways(show, entrants[0], plain)
-        for kind, port in (natives.NATS, 22_000), (natives.ZooKeeper, 23_000):
+        for kind, port in (natives.Etcd, 24_000), (natives.NATS, 22_000), (natives.ZooKeeper, 23_000):
             entrants.append(ends.enter_context(natives.entrant(show, kind, home, port)))
         speeds(show, entrants)
         for it in entrants:

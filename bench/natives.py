@@ -1,4 +1,4 @@
-"""Natives: three members of dui, NATS or ZooKeeper on loopback, and the load through their own Go clients.
+"""Natives: three members of dui, etcd, NATS or ZooKeeper on loopback, and the load through their own Go clients.
 
 Clients and members use TLS. All else is the default, except that NATS syncs each write.
 """
@@ -23,7 +23,7 @@ MEMBERS = 3
 # Only Debian's unstable has their present versions, and a Go that builds their clients.
 SUITE, GO = "sid", "1.26"
 PACKAGES = ("nats-server", "libzookeeper-java", f"golang-{GO}-go", f"golang-{GO}-src",
-            "golang-github-nats-io-go-nats-dev", "golang-github-go-zookeeper-zk-dev")
+            "golang-github-nats-io-go-nats-dev", "golang-github-go-zookeeper-zk-dev", "golang-etcd-server-dev")
 LED_S = 60
 
 
@@ -31,7 +31,8 @@ LED_S = 60
 def root() -> pathlib.Path:
     """Unpacks the peers, and builds the load. Call this before entering a network namespace."""
     lab.need("java", "apt-get install default-jre-headless")
-    found = peers.unpacked("natives", *PACKAGES, libraries=True, suite=SUITE).resolve()
+    peers.etcd()
+    found = peers.unpacked("native-peers", *PACKAGES, libraries=True, suite=SUITE).resolve()
     go, sources = found / f"usr/lib/go-{GO}", found / "usr/share/gocode"
     client = sources / "src/github.com/buming/dui/clients/go"
     shutil.rmtree(client, ignore_errors=True)
@@ -66,6 +67,18 @@ class Peer(stores.Store):
             return []
 
         return int(net.wait_for(f"{type(self).__name__} has a leader: {self.logs[0]}", leaders, LED_S)[0])
+
+
+class Etcd(Peer, stores.Etcd):
+    def command(self, number: int) -> list[object]:
+        # On a port that also serves HTTP with TLS, etcd passes gRPC through Go's slower HTTP server.
+        return [*(str(word).replace("http://", "https://") for word in super().command(number)), "--peer-auto-tls",
+                "--listen-client-http-urls", f"https://{stores.health(self.ports[number])}",
+                "--cert-file", self.certificate, "--key-file", self.key]
+
+    def leads(self, port: int) -> bool:
+        said = json.loads(nodes.ask(stores.health(port), "POST", "/v3/maintenance/status", tls=self.access.tls)[1])
+        return bool(said["leader"] == said["header"]["member_id"])
 
 
 class NATS(Peer):
@@ -167,7 +180,7 @@ class Entrant:
 def entrant(stage: lab.Stage, kind: type[stores.Store], home: pathlib.Path, port: int,
             *flags: str) -> Iterator[Entrant]:
     """`flags` are for the load program."""
-    name = "dui" if issubclass(kind, stores.Dui) else kind.__name__
+    name = "dui" if issubclass(kind, stores.Dui) else kind.__name__.replace("Etcd", "etcd")
     store = kind(stage, MEMBERS, home / f"store-{port}", port)
     with contextlib.ExitStack() as ends:
         ends.callback(store.end)

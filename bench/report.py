@@ -21,11 +21,11 @@ GRIDS = {"put": "Puts", "get": "Linearizable gets", "held": "Memory of a member 
 HEADLINES = {
     "100 nodes: a node crashes (`kill -9`)": ("members", "all of 100 nodes know of a crashed process"),
     "100 nodes: a host goes silent": ("members", "all of 100 nodes know of a silent host"),
-    "base case: put rate": ("etcd-speed", "consistent puts of 256 bytes, 3 members, 64 clients"),
-    "base case: put CPU": ("etcd-speed", "CPU time of all members for one such put"),
-    "values of 64 KiB, 16 clients: put rate": ("etcd-speed", "consistent puts of 64 KiB, 3 members, 16 clients"),
-    "write to memory": ("entries-speed", "shared writes to the memory of one node"),
-    "an idle worker of 100: anonymous memory": ("footprint", "anonymous memory of an idle worker"),
+    "64 clients: put rate": ("native-speed", "consistent puts of 256 bytes, 3 members, 64 clients"),
+    "64 clients: put CPU": ("native-speed", "CPU time of all members for one such put"),
+    "1 client: put rate": ("native-speed", "the same puts from one client"),
+    "write to disk, on a host of `dui init`": ("entries-speed", "shared writes to the disk of one node"),
+    "an idle node of 100: anonymous memory": ("footprint", "anonymous memory of an idle worker"),
     "an idle manager of 3: anonymous memory": ("footprint", "anonymous memory of an idle manager"),
 }
 COMMIT = re.compile(r"\([0-9a-f]{7,40}\+?\)")
@@ -141,10 +141,11 @@ def headlines(results: dict[str, Result]) -> str:
     rows = []
     for what, (program, label) in HEADLINES.items():
         result = results.get(program)
-        figure = next((figure for figure in result.figures if figure.what == what), None) if result else None
-        if result and result.verdict == HOLDS and not figure:
+        found = [cells(it, with_range=False) for it in result.figures if it.what == what] if result else []
+        if result and result.verdict == HOLDS and not found:
             raise ValueError(f"{program} has no figure '{what}': change HEADLINES")
-        rows.append([label, *(cells(figure, with_range=False) if figure else [NOT_RUN, "", ""])])
+        first, *other_peers = found or [[NOT_RUN, "", ""]]
+        rows += [[label, *first], *(["", "", *it[1:]] for it in other_peers)]
     return table(["what", "dui", "peer", "dui ÷ peer"], rows)
 
 

@@ -30,7 +30,14 @@ function init(args)
   end
 %(make)s
 end
+local second, sent = os.time(), 0
 function request()
+  local now = os.time()
+  if now ~= second then
+    print("in one second: " .. sent)
+    second, sent = now, 0
+  end
+  sent = sent + 1
   turn = turn %% #all + 1
   return all[turn]
 end
@@ -71,14 +78,16 @@ def fill(node):
 
 
 def run(node, script):
-    """Returns the requests per second, p50 and p99."""
+    """Returns the requests per second, p50 and p99. With TLS, the rate leaves out the time of the handshakes."""
     headers = [part for name, value in node.headers.items() for part in ("-H", f"{name}: {value}")]
-    scheme = "https" if node.tls else "http"
+    scheme, seconds = ("https", SECONDS + 2) if node.tls else ("http", SECONDS)
     text = subprocess.run(
-        ["wrk", "-t1", f"-c{CONNECTIONS}", f"-d{SECONDS}s", "--latency", "-s", str(script), *headers,
+        ["wrk", "-t1", f"-c{CONNECTIONS}", f"-d{seconds}s", "--latency", "-s", str(script), *headers,
          f"{scheme}://{node.client}"], capture_output=True, text=True, check=True).stdout
     if "Non-2xx" in text or "Socket errors" in text:
         raise lab.FellShort(f"wrk had failures: {text}")
     found = {name: re.search(pattern, text).group(1) for name, pattern in (
         ("rate", r"Requests/sec:\s+([\d.]+)"), ("p50", r"\n\s+50%\s+(\S+)"), ("p99", r"\n\s+99%\s+(\S+)"))}
+    if node.tls:
+        found["rate"] = sum(map(int, re.findall(r"in one second: (\d+)", text)[-SECONDS:])) / SECONDS
     return float(found["rate"]), found["p50"], found["p99"]

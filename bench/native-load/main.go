@@ -1,6 +1,6 @@
 // Native-load puts and gets through the usual Go client of a store.
 //
-//	native-load [-ca FILE] [-token TOKEN] dui|nats|zookeeper
+//	native-load [-ca FILE] [-token TOKEN] dui|etcd|nats|zookeeper
 //
 // It reads orders from stdin, and prints a result for each, both as lines of JSON.
 // Connections stay open between orders, so no sample has a handshake.

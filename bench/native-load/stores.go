@@ -16,6 +16,8 @@ import (
 	"github.com/go-zookeeper/zk"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+	etcd "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
 )
 
 // A store is one connection, with the default settings of its client.
@@ -35,7 +37,7 @@ func dial(system string, places []string) store {
 		config.RootCAs.AppendCertsFromPEM(must(os.ReadFile(*caFile)))
 	}
 	open, isKnown := map[string]func([]string, *tls.Config) store{
-		"dui": openDui, "nats": openNats, "zookeeper": openZooKeeper,
+		"dui": openDui, "etcd": openEtcd, "nats": openNats, "zookeeper": openZooKeeper,
 	}[system]
 	if !isKnown {
 		log.Fatalf("there is no store %q", system)
@@ -59,6 +61,27 @@ func openDui(places []string, config *tls.Config) store {
 		},
 		// Its idle connections end by themselves.
 		close: func() {},
+	}
+}
+
+func openEtcd(places []string, config *tls.Config) store {
+	client := must(etcd.New(etcd.Config{Endpoints: places, TLS: config, Logger: zap.NewNop()}))
+	return store{
+		put: func(key string, value []byte) (uint64, error) {
+			written, err := client.Put(ctx, key, string(value))
+			if err != nil {
+				return 0, err
+			}
+			return uint64(written.Header.Revision), nil
+		},
+		get: func(key string) ([]byte, error) {
+			found, err := client.Get(ctx, key)
+			if err != nil || len(found.Kvs) == 0 {
+				return nil, err
+			}
+			return found.Kvs[0].Value, nil
+		},
+		close: func() { client.Close() },
 	}
 }
 

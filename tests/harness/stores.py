@@ -179,7 +179,7 @@ class Dui(Store):
 
 
 class DuiWithKeyFiles(Dui):
-    """For programs that take the class of a store. The published benchmarks measure this kind."""
+    """For programs that take the class of a store."""
 
     def __init__(self, show, count, directory, first_port, more_flags=()):
         super().__init__(show, count, directory, first_port, more_flags, key_files=True)
