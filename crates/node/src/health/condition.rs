@@ -26,6 +26,7 @@ pub struct Health {
     pub cluster_version: Option<u32>,
     /// The age of the newest scheduled backup. `None` if no node that was asked has one.
     #[serde(default)]
+    #[doc(hidden)]
     pub backup_age: Option<Duration>,
 }
 

@@ -282,6 +282,7 @@ pub struct Report {
     pub disk: Option<DiskUse>,
     /// Whether it often has to wait for its host. `None` from an older manager.
     #[prost(bool, optional, tag = "5")]
+    #[doc(hidden)]
     pub(crate) is_starved: Option<bool>,
     /// Whether it asks that the cluster version stays. It still takes all that `newest` allows, so
     /// it can follow a cluster whose version has already risen.
