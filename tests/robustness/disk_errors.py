@@ -466,7 +466,7 @@ def at_start(new, facts, point, error):
     sample.clusters = {facts["cluster"]}
     # The link keeps the file, so that a new one cannot get its number.
     old = sample.show.dir / f"{sample.number}.link"
-    if file in REWRITTEN:
+    if sample.cluster and file in REWRITTEN:
         old.hardlink_to(f"{sample.data}{file}")
     sample.start(shutil.which("strace"), "-f", "-qq", "--seccomp-bpf", "-o", sample.trace,
                  *options(sample, file, call, nth, error))
@@ -480,7 +480,7 @@ def at_start(new, facts, point, error):
                 with contextlib.suppress(FellShort):
                     sample.wait("the call is made", sample.injected, 3)
             # The log follows the call. A call that fails just before the kill cannot be named any more.
-            is_rewritten = file in REWRITTEN and not old.samefile(f"{sample.data}{file}")
+            is_rewritten = old.exists() and not old.samefile(f"{sample.data}{file}")
             if (is_in_time := sample.injected()) and not is_rewritten:
                 with contextlib.suppress(FellShort):
                     sample.wait("said", sample.named, 5)
