@@ -18,8 +18,11 @@ def main(show):
     lab.enter_namespace()
     ward = Ward(show, net.hosts(show, 4))
     leader, *others = ward.hosts
-    ward.binaries |= dict.fromkeys(others[:2], old)
+    ward.binaries |= dict.fromkeys(ward.hosts[:3], old)
     ward.begin()
+    ward.binaries[leader] = show.binary
+    ward.restart(leader)
+    ward.wait_whole()
     # The fault begins at different times between two tests of the links.
     for phase in range(3):
         ward.lead(leader)
