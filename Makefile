@@ -12,7 +12,7 @@
 #   make results  put the results of the latest runs into bench/results and the documents
 #   make fuzz   throw bytes at the codec, the peer, HTTP, DNS, secrets and their files, log records and etcd's snapshots, FUZZ_SECONDS each (60)
 #   make dist   all packages, in target/dist; make tarball, make deb and make image build one; ARCH=aarch64 for ARM
-#   make install  the release binary into ~/.cargo/bin
+#   make install  an optimised binary into ~/.cargo/bin
 #   make docs-site  the documents as a site, in target/docs-site
 
 SHELL := /bin/bash
