@@ -346,6 +346,15 @@ func TestAWriteThatMayBeDoneIsNotRepeatedWithAnotherToken(t *testing.T) {
 	prints(t, "aaab false", sent, mayBeDone(err))
 }
 
+func TestOnlyTheStoreEndsTheDoubtAboutAWrite(t *testing.T) {
+	for status, inDoubt := range map[int]bool{400: true, 503: true, 507: true, 404: false, 412: false} {
+		tries := tries{unknown: &Problem{Status: 504, Code: CodeOutcomeUnknown}}
+		if got := mayBeDone(tries.result(soon(t), &Problem{Status: status})); got != inDoubt {
+			t.Errorf("in doubt after status %d: %v", status, got)
+		}
+	}
+}
+
 type transportFunc func(*http.Request) (*http.Response, error)
 
 func (f transportFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }

@@ -102,13 +102,23 @@ func (t *tries) result(ctx context.Context, last error) error {
 	if mayBeDone(last) {
 		return best(last, t.unknown)
 	}
-	// A node judges the caller before it looks for an earlier try.
-	var problem *Problem
-	isDenied := errors.As(last, &problem) && (problem.Status == 401 || problem.Status == 403)
-	if t.unknown != nil && (isDenied || worthAnother(last, true)) {
+	if t.unknown != nil && (isEarly(last) || worthAnother(last, true)) {
 		return t.unknown
 	}
 	return t.resultOfRead(ctx, last)
+}
+
+// isEarly returns whether a node can give this refusal before it looks for an earlier try.
+func isEarly(err error) bool {
+	var problem *Problem
+	if !errors.As(err, &problem) {
+		return false
+	}
+	switch problem.Status {
+	case 404, 409, 410, 412, 504:
+		return false
+	}
+	return true
 }
 
 // resultOfRead returns the error after the last try of a request that changes nothing.

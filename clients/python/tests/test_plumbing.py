@@ -292,6 +292,18 @@ def test_a_write_that_may_be_done_is_not_repeated_with_another_token(from_env: A
         assert [it[3]["authorization"] for it in bo.requests] == ["Bearer a", "Bearer a", "Bearer b"]
 
 
+@pytest.mark.parametrize(("status", "told"), [(400, 504), (503, 504), (507, 504), (404, 404), (412, 412)])
+def test_only_the_store_ends_the_doubt_about_a_write(from_env: Any, status: int, told: int) -> None:
+    with (
+        Impostor(504, b'{"type":"","title":"","detail":"","status":504,"code":"outcome_unknown"}') as ann,
+        Impostor(status, b'{"type":"","title":"","detail":"","status":%d,"code":"no"}' % status) as bo,
+        from_env(DUI_ADDR=f"{ann.address},{bo.address}") as client,
+        pytest.raises(dui.Problem) as raised,
+    ):
+        client.put_consistent("k", "v")
+    assert raised.value.status == told
+
+
 def test_a_refused_request_is_repeated_once_if_the_file_has_another_token(
     from_env: Any, tmp_path: pathlib.Path
 ) -> None:

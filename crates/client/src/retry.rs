@@ -187,11 +187,12 @@ impl Tries<'_> {
     /// Chooses the error to return after the last attempt of a write. If an attempt has an unknown
     /// outcome, another temporary error would wrongly suggest that no node executed the request.
     pub(crate) fn result(mut self, last: Error) -> Error {
-        // A node judges the caller before it looks for an earlier attempt.
-        let is_denied = matches!(&last, Error::Problem(it) if matches!(it.status, 401 | 403));
+        // Only these statuses tell of the data. A node can give the others before it looks for an
+        // earlier attempt.
+        let is_early = matches!(&last, Error::Problem(it) if !matches!(it.status, 404 | 409 | 410 | 412 | 504));
         match self.unknown.take() {
             unknown if may_be_done(&last) => best(unknown, last),
-            Some(unknown) if is_denied || worth_another(&last, true) => unknown,
+            Some(unknown) if is_early || worth_another(&last, true) => unknown,
             _ => self.result_of_read(last),
         }
     }
@@ -390,7 +391,10 @@ mod tests {
             assert!(tries.go_on(nodes.current(), &first, true).await);
             tries.result(refused(last))
         };
-        assert_eq!(result(broken(), Code::NoLeader).await, broken());
+        let early = [Code::Overloaded, Code::EntriesFull, Code::BadRequest];
+        for last in early.into_iter().chain([Code::NoLeader]) {
+            assert_eq!(result(broken(), last).await, broken());
+        }
         for last in [Code::NoLeader, Code::UnknownLease] {
             let undone = refused(Code::Leaving);
             assert_eq!(result(undone, last).await, refused(last));

@@ -83,9 +83,10 @@ class Exchange:
                 pause = None if is_late else self.nodes.pause_before_next(errors, address, call.repeatable)
                 if pause is None:
                     told = best(unknown or self.nodes.latest(errors))
-                    # A node judges the caller before it looks for an earlier try.
-                    is_denied = isinstance(error, Problem) and error.status in (401, 403)
-                    if told is not error and (worth_another(error, True) or (is_denied and unknown)):
+                    # Only these statuses tell of the data. A node can give the others before it looks
+                    # for an earlier try.
+                    is_early = isinstance(error, Problem) and error.status not in (404, 409, 410, 412, 504)
+                    if told is not error and (worth_another(error, True) or (is_early and unknown)):
                         raise told from error
                     raise
             await self.http.sleep(pause)
