@@ -7,7 +7,7 @@ import statistics
 import time
 
 from bench import natives, serf
-from bench.fleet import Fleet
+from bench.fleet import MANAGERS, Fleet
 from tests.harness import crowd, lab, nodes, peers, scales, stores, verdict
 
 WORKERS = verdict.scaled(100, least=5)
@@ -61,7 +61,8 @@ def workers(show: verdict.Show, uncounted: int) -> None:
     lab.pause(SETTLE_S)
     theirs = idle([agent.pid for agent in agents.live.values()], WINDOW_S, uncounted)
     for what, unit in UNITS.items():
-        show.figure("memory", f"an idle node of {WORKERS}: {what}", unit, joined[what], "Serf", theirs[what])
+        samples = joined[what] if what == TRAFFIC else joined[what][MANAGERS:]
+        show.figure("memory", f"an idle worker of {WORKERS}: {what}", unit, samples, "Serf", theirs[what])
     for what, unit in UNITS.items():
         show.figure("memory", f"the same without managers: {what}", unit, ours[what], "Serf", theirs[what])
     for what, value, most in ((scales.ANONYMOUS, max(ours[scales.ANONYMOUS]), ANONYMOUS_MIB_MAX),

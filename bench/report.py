@@ -25,7 +25,7 @@ HEADLINES = {
     "64 clients: put CPU": ("native-speed", "CPU time of all members for one such put"),
     "1 client: put rate": ("native-speed", "the same puts from one client"),
     "write to disk, on a host of `dui init`": ("entries-speed", "shared writes to the disk of one node"),
-    "an idle node of 100: anonymous memory": ("footprint", "anonymous memory of an idle worker"),
+    "an idle worker of 100: anonymous memory": ("footprint", "anonymous memory of an idle worker"),
     "an idle manager of 3: anonymous memory": ("footprint", "anonymous memory of an idle manager"),
 }
 COMMIT = re.compile(r"\([0-9a-f]{7,40}\+?\)")
