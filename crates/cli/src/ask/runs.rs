@@ -189,8 +189,16 @@ async fn read(client: &Client, name: &str) -> Result<Option<Runs>, Error> {
 }
 
 async fn cluster_version(client: &Client) -> Option<u32> {
-    let report = timeout(WRITE_MAX, client.health_report()).await;
-    report.ok()?.ok()?.cluster_version
+    let attempts = async {
+        loop {
+            match client.health_report().await {
+                Ok(report) => return report.cluster_version,
+                Err(error) if error.may_pass() => sleep(PAUSE).await,
+                Err(_) => return None,
+            }
+        }
+    };
+    timeout(WRITE_MAX, attempts).await.ok()?
 }
 
 fn now_ms() -> u64 {
