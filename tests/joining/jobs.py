@@ -58,6 +58,15 @@ class Jobs(Story):
         town.dui(self.laptop, *line, "--", "true", env=env)
         self.assertGreaterEqual(self.successes()[name], success)
 
+    def test_a_run_is_recorded_although_the_question_for_the_cluster_version_breaks_once(self) -> None:
+        request = b"GET /v1/health"
+        begins = f"tcp dport 7777 @ih,0,{8 * len(request)} 0x{request.hex()}"
+        self.ann.nft(("input", f"{begins} limit rate 1/day burst 1 packets counter reject with tcp reset"))
+        env = [*self.limited("cron", "--prefix", "jobs/"), "DUI_ADDR=http://127.0.0.1:7777"]
+        self.town.dui(self.ann, "lock", "jobs/x", *ALWAYS, "--", "true", env=env)
+        self.assertIn("counter packets 1 ", self.ann.sh("nft", "list", "table", "inet", "show"))
+        self.assertEqual(self.results("jobs/x"), [0])
+
     def test_a_job_runs_although_its_record_or_its_number_is_refused(self) -> None:
         town = self.town
         small = self.limited("small", "--prefix", "c", "--quota", 400)
