@@ -13,7 +13,8 @@ from tests.compat.releases import RELEASES
 from tests.harness.lab import REPO
 from tests.harness.result import Figure, Result, Samples, release
 
-RATE = Figure("shared", "write to memory", "/s", Samples.of([57_554, 50_000, 60_000]), "Redis", Samples.of([80_000]))
+RATE = Figure("shared", "write to disk, on a host of `dui init`", "/s", Samples.of([57_554, 50_000, 60_000]),
+              "Redis", Samples.of([80_000]))
 RESULT = Result("entries-speed", "make bench BENCH=entries-speed", "2026-01-02", "7 cores",
                 ["dui 0.2.0 (3f2a9c0d5e6b)"], "0123456789ab", {"redis-server": "v=7.0.15"}, [], 2, [], [], [RATE])
 
