@@ -146,7 +146,9 @@ def come_back(show, cluster, cut, stopped, text, key):
         return next((line for line in node.events("refused") if line["at"] >= began
                      and f"key {key}" in line["reason"] and "dui doctor" in line["reason"]), None)
 
-    cluster.wait("both name the key that they lack", lambda: all(map(remedy, both)), REMEDY_S_MAX + 10)
+    # A node can refuse a packet before it logs its name.
+    cluster.wait("both name the key that they lack", lambda: all(it.ready and remedy(it) for it in both),
+                 REMEDY_S_MAX + 10)
     for node in both:
         show.say(f"     {node.name}: {remedy(node)['reason']}")
     show.judge("back with the old key: the remedy is logged after", [remedy(node)["at"] - began for node in both], "s",
