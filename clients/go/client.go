@@ -45,6 +45,8 @@ type Client struct {
 	ids     *requestIDs
 	// Nil unless the token came from a file.
 	tokenFile *tokenFile
+	// Requests queue for a connection, so renewals have connections of their own.
+	renewing *http.Client
 }
 
 // New returns a client of the nodes at these addresses. At least one is needed. An
@@ -64,10 +66,11 @@ func New(addresses ...string) (*Client, error) {
 		secured = append(secured, securedURL(address, base))
 	}
 	return &Client{
-		http:    newHTTP(nil),
-		nodes:   newNodes(bases, secured),
-		timeout: DefaultTimeout,
-		ids:     new(requestIDs),
+		http:     newHTTP(nil),
+		renewing: newHTTP(nil),
+		nodes:    newNodes(bases, secured),
+		timeout:  DefaultTimeout,
+		ids:      new(requestIDs),
 	}, nil
 }
 
@@ -236,6 +239,8 @@ type call struct {
 	repeatable bool
 	// Whether the client must never repeat the request, even if its method is idempotent.
 	never bool
+	// Whether something ends if the request is late.
+	renews bool
 	// If set, the answer has no limit of size or time, but may pause only for this long.
 	pauseMax time.Duration
 }
@@ -340,7 +345,11 @@ func (c *Client) sendWith(ctx context.Context, token string, request call, addre
 	if token != "" {
 		out.Header.Set("Authorization", "Bearer "+token)
 	}
-	response, err := c.http.Do(out)
+	connections := c.http
+	if request.renews {
+		connections = c.renewing
+	}
+	response, err := connections.Do(out)
 	if err != nil {
 		return nil, failure(err, address, timeout)
 	}

@@ -39,8 +39,11 @@ func (c *Client) GrantLease(ctx context.Context, ttl time.Duration) (Lease, erro
 
 // KeepAlive renews a lease. Its time to live begins again.
 func (c *Client) KeepAlive(ctx context.Context, lease string) (Lease, error) {
-	request := call{method: http.MethodPut, path: "/v1/leases/" + escape(lease)}
-	return do[Lease](ctx, c, request, c.timeout+margin)
+	return do[Lease](ctx, c, renewalOf(lease), c.timeout+margin)
+}
+
+func renewalOf(lease string) call {
+	return call{method: http.MethodPut, path: "/v1/leases/" + escape(lease), renews: true}
 }
 
 // RevokeLease ends a lease, and deletes its entries.

@@ -319,7 +319,7 @@ func (k *kept) isLost() bool {
 // the second case it returns true. A slow renewal stays open beside the next one, because
 // its answer still counts.
 func (c *Client) renew(ctx context.Context, lease Lease, ends time.Time) bool {
-	request := call{method: http.MethodPut, path: "/v1/leases/" + escape(lease.ID)}
+	request := renewalOf(lease.ID)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type try struct {

@@ -245,7 +245,7 @@ func (c *Client) Heartbeat(ctx context.Context, id string, status CheckStatus, n
 		query.Set("note", note)
 	}
 	path := withQuery(instancePath(id, "/heartbeat"), query)
-	return c.changeInstance(ctx, call{method: http.MethodPost, path: path})
+	return c.changeInstance(ctx, call{method: http.MethodPost, path: path, renews: true})
 }
 
 func (c *Client) changeInstance(ctx context.Context, request call) (Instance, error) {

@@ -16,7 +16,7 @@ import (
 // without a scheme uses TLS, unless it is on loopback.
 func (c *Client) WithTLSConfig(config *tls.Config) *Client {
 	other := *c
-	other.http = newHTTP(config)
+	other.http, other.renewing = newHTTP(config), newHTTP(config)
 	if config != nil && config.RootCAs != nil {
 		other.nodes = newNodes(c.nodes.secured, c.nodes.secured)
 		other.nodes.current.Store(c.nodes.current.Load())
