@@ -6,7 +6,7 @@
 #   make test-all  everything a change must pass; needs root and Docker, and installs the rest
 #   make deploy-test  more of what runs in containers, about 35 minutes
 #   make compat  compare with each release, and upgrade from it; COMPAT=surface runs one part
-#   make release-check  the long tests of safety and compatibility, within two hours
+#   make release-check  the long tests of safety and compatibility, about two and a half hours
 #   make soak   the long tests, for many hours; SOAK=store runs one, SOAK=list names them
 #   make bench  the benchmarks, about 35 minutes; BENCH=members runs one, BENCH=list names them
 #   make results  put the results of the latest runs into bench/results and the documents

@@ -71,6 +71,15 @@ def binary(commit: str) -> pathlib.Path:
     return path
 
 
+def optimised_binary(commit: str) -> pathlib.Path:
+    """Builds, once, a binary of a commit that bears a load. The settings of its packages would take much longer."""
+    path = directory(commit) / "target" / "release" / "dui"
+    if not path.exists():
+        settings = [f"--config=profile.release.{it}" for it in ("opt-level=1", 'lto="off"', "codegen-units=16")]
+        cargo(commit, source(commit), "build", "--locked", "--release", "--package=dui-cli", "--bin=dui", *settings)
+    return path
+
+
 def api_directory(name: str) -> pathlib.Path:
     """Descriptions can be compared only if one version of rustdoc has written them."""
     return directory(name) / f"api-{subprocess.check_output(['rustdoc', '--version'], text=True).split()[1]}"

@@ -45,14 +45,14 @@ class Release(typing.NamedTuple):
         """The quickest way to a snapshot that this release understands."""
         return snapshots.large_records if self.has_consistent_entries else snapshots.many_records
 
-    def binary(self, say):
+    def binary(self, say, builder=build.binary):
         """Builds this release once, unless the directory in `DUI_RELEASES` has it as `dui-COMMIT`."""
         if directory := os.environ.get("DUI_RELEASES"):
             path = pathlib.Path(directory).resolve() / f"dui-{self.commit}"
             if path.exists():
                 return str(path)
         say(f"     {self.commit} is built in {build.directory(self.commit)}")
-        return str(build.binary(self.commit))
+        return str(builder(self.commit))
 
 
 RELEASES = [Release("4ec9aad4", 1), Release("8f292eb4", 2), Release("b017cf02", 5), Release("0aa44f28", 7)]

@@ -16,6 +16,7 @@ import json
 import signal
 import time
 
+from tests.compat import build
 from tests.compat.releases import RELEASES
 from tests.harness import lab, net, nodes, stores, verdict
 
@@ -33,7 +34,8 @@ PAUSE_S = 3
 
 def main(show):
     loader = stores.Loader(show)
-    old, new = RELEASES[-1].binary(show.say), lab.binary()
+    # Without optimisation, a node falls behind this load by more than the time to live of a lease.
+    old, new = RELEASES[-1].binary(show.say, build.optimised_binary), lab.binary()
     lab.enter_namespace()
     for name, first in (("restart", new), ("upgrade", old)):
         show.say(f"     {name}:")
