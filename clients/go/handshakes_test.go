@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -77,4 +78,18 @@ func TestRenewalsDoNotWaitBehindOtherRequests(t *testing.T) {
 	case <-kept.lost:
 		t.Fatal("the lease is lost")
 	}
+}
+
+func TestWhatKeepsSomethingAliveUsesTheConnectionsOfRenewals(t *testing.T) {
+	client, ctx, sent := must(New("127.0.0.1:1")), soon(t), ""
+	client.renewing.Transport = transportFunc(func(r *http.Request) (*http.Response, error) {
+		sent += r.URL.Path + " "
+		return nil, io.ErrUnexpectedEOF
+	})
+	client.http.Transport = transportFunc(func(*http.Request) (*http.Response, error) { return nil, io.ErrUnexpectedEOF })
+	_, _ = client.KeepAlive(ctx, "1")
+	_, _ = client.Heartbeat(ctx, "web", "", "")
+	_, _ = client.Hold(ctx, Registration{Name: "web"})
+	_, _ = client.Self(ctx)
+	prints(t, "/v1/leases/1 /v1/instances/web/heartbeat /v1/services:hold", strings.TrimSpace(sent))
 }

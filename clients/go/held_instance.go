@@ -54,6 +54,8 @@ func (c *Client) Hold(ctx context.Context, registration Registration) (*HeldInst
 	if err != nil {
 		return nil, err
 	}
+	// A restarted node waits only briefly for the holder.
+	request.renews = true
 	address := c.nodes.address()
 	// The caller ends wanted. The timers end only open, so their errors can be told apart.
 	wanted, release := context.WithCancel(ctx)
