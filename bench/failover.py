@@ -33,15 +33,15 @@ def main(show):
     theirs, theirs_failed = gaps(show, stores.Etcd, loader)
     for end, name in ENDS.items():
         what = f"{name} of the leader: longest pause of puts"
-        is_aim = end == signal.SIGTERM
-        # `etcd-speed` publishes the pause at SIGTERM, on a disk.
-        table = "" if end == signal.SIGTERM else "leader"
-        show.judge(f"{what}, with etcd's client", ours[end], "ms", table=table, peer="etcd", theirs=theirs[end],
-                   median_max=round(statistics.median(theirs[end]), 1), is_aim=is_aim)
+        is_kill = end == signal.SIGKILL
+        # `etcd-speed` compares the pause at SIGTERM, on a disk.
+        if is_kill:
+            show.judge(f"{what}, with etcd's client", ours[end], "ms", table="leader", peer="etcd", theirs=theirs[end],
+                       median_max=round(statistics.median(theirs[end]), 1))
         show.figure("leader", f"{name} of the leader: failed puts, with etcd's client", "puts", ours_failed[end],
                     "etcd", theirs_failed[end])
-        show.judge(f"{what}, with dui's client", own[end], "ms", table=table, median_max=MEDIAN_MS[end],
-                   is_aim=is_aim)
+        show.judge(f"{what}, with dui's client", own[end], "ms", table="leader" if is_kill else "",
+                   median_max=MEDIAN_MS[end], is_aim=not is_kill)
 
 
 def gaps(show, kind, loader, *flags):
@@ -84,6 +84,6 @@ if __name__ == "__main__":
         f"the leader of 3 ends {SAMPLES} times each way; {CLIENTS} clients put; the data is on tmpfs",
         "the longest time without a successful put of dui's clients, median: "
         + ", ".join(f"{name} <= {MEDIAN_MS[end]} ms" for end, name in ENDS.items()) + "; no put fails",
-        "that of stock clients: at most what they have with etcd",
-        "the times after SIGTERM are aims",
+        "that of stock clients after kill -9: at most what they have with etcd",
+        "the time after SIGTERM is an aim",
     ])
