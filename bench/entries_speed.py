@@ -15,7 +15,8 @@ from bench.fleet import Fleet
 from bench.redis import Redis
 from tests.harness import lab, nodes, verdict
 
-ROUNDS = verdict.scaled(3)
+# One sample can differ from the next by a third, and the limit for a token is a tenth.
+ROUNDS = verdict.scaled(11)
 BATCH = 100
 REDIS_MIN, BATCH_MIN = 0.5, 2.0
 # The smallest allowed rate, as a part of the rate of a node without both.
