@@ -1,8 +1,9 @@
-"""Stories of the limits of one node: readers that do not read, and a peer port with little room.
+"""Stories of the limits of one node: readers that do not read, and ports with little room.
 
 python3 -m tests.network.limits [TEST…]
 """
 
+import contextlib
 import json
 import pathlib
 import re
@@ -12,7 +13,9 @@ import time
 import unittest
 
 from tests.harness import crowd, lab, net, nodes, story
+from tests.harness.access import OPEN
 from tests.harness.scales import memory_mib
+from tests.neighbours.scene import Scene
 
 PATIENCE_S = 120
 READERS = 100
@@ -36,6 +39,21 @@ class Limits(unittest.TestCase):
     def manager(self, *flags):
         node = self.cluster.start("--expect", 1, *flags, role="manager")
         self.cluster.wait("it leads", lambda: node.ready and self.cluster.leader([node]), PATIENCE_S)
+        return node
+
+    @contextlib.contextmanager
+    def few_files(self, count):
+        limited, binary = self.stage.dir / "limited", self.stage.binary
+        limited.write_text(f'#!/bin/sh\nulimit -n {count}\nexec {binary} "$@"\n')
+        limited.chmod(0o755)
+        self.stage.binary = str(limited)
+        yield
+        self.stage.binary = binary
+
+    def manager_with_files(self, count):
+        with self.few_files(count):
+            node = self.manager()
+        self.assertEqual(resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE)[0], count)
         return node
 
 
@@ -111,16 +129,6 @@ class Readers(Limits):
 
 
 class PeerPort(Limits):
-    def manager_with_files(self, count):
-        limited, binary = self.stage.dir / "limited", self.stage.binary
-        limited.write_text(f'#!/bin/sh\nulimit -n {count}\nexec {binary} "$@"\n')
-        limited.chmod(0o755)
-        self.stage.binary = str(limited)
-        node = self.manager()
-        self.stage.binary = binary
-        self.assertEqual(resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE)[0], count)
-        return node
-
     def workers(self, count):
         workers = [self.cluster.start("--join", self.cluster.all[0].peer) for _ in range(count)]
         self.cluster.wait("all know the leader", self.cluster.leader, PATIENCE_S)
@@ -153,6 +161,64 @@ class PeerPort(Limits):
         """A lease that nobody renews shows when all the others have needed two renewals."""
         path = f"/v1/leases/{manager.post('/v1/leases?ttl=8s')['id']}"
         net.wait_for("it expires", lambda: held() and manager.answer("GET", path)[0] == 404, PATIENCE_S)
+
+
+class ClientPort(Limits):
+    def test_a_client_at_its_limit_of_connections_keeps_its_locks(self):
+        with self.few_files(256):
+            scene = Scene(self.stage)
+        access = scene.token("app", "app/", "--service", "app")
+        self.renews_when_full(access, scene.at_worker, scene.at_leader, "connection limit for one client")
+
+    def test_so_does_a_client_without_a_token_that_fills_the_port(self):
+        manager = self.manager()
+        with self.few_files(256):
+            worker = self.cluster.start("--join", manager.peer)
+        self.cluster.wait("all know the leader", self.cluster.leader, PATIENCE_S)
+        self.renews_when_full(OPEN, worker.client, manager.client, "the node has reached its connection limit")
+
+    def renews_when_full(self, access, place, elsewhere, refusal):
+        def ask(method, path, body=None, at=place):
+            return nodes.ask(at, method, path, body, access.headers, access.tls)
+
+        def made(*request, at=place):
+            status, text = ask(*request, at=at)
+            self.assertIn(status, (200, 201), (request, text))
+            return json.loads(text or "null")
+
+        log = self.stage.dir / "holder.log"
+        lock = ["lock", "app/lock", "--ttl=6s", "--addr", access.url(place), "--", "sleep", 600]
+        holder = self.stage.spawn(access.command(self.stage.binary, *lock), log)
+        net.wait_for("the lock is held", lambda: made("GET", "/v1/locks")["locks"], PATIENCE_S)
+        lease = made("POST", "/v1/leases?ttl=1h")["id"]
+        session = made("PUT", "/v1/session/create", '{"TTL": "1h"}')["ID"]
+        instance = made("POST", "/v1/services", '{"name": "app", "id": "app", "port": 80, "checks": [{"ttl": "1h"}]}')
+        check = instance["checks"][-1]["id"]
+
+        def is_full():
+            connection = self.enterContext(contextlib.closing(nodes.connection_to(place, PATIENCE_S, access.tls)))
+            connection.request("GET", "/v1/self", headers=access.headers)
+            if refusal.encode() in connection.getresponse().read():
+                return True
+            connection.request("GET", "/v1/elections/app%2Fvote?after=0&wait=60s", headers=access.headers)
+            return False
+
+        for renewal in [
+            ("PUT", f"/v1/leases/{lease}"),
+            ("PUT", f"/v1/session/renew/{session}"),
+            ("POST", "/v1/instances/app/heartbeat"),
+            *(("PUT", f"/v1/agent/check/{word}/{check}") for word in ("pass", "warn", "fail")),
+            ("PUT", f"/v1/agent/check/update/{check}", '{"Status": "passing"}'),
+            ("POST", "/v3/lease/keepalive", json.dumps({"ID": int(lease, 16)})),
+        ]:
+            self.assertTrue(any(is_full() for _ in range(500)), "the node refuses other requests")
+            with self.subTest(renewal):
+                made(*renewal)
+        unrenewed = "/v1/leases/" + made("POST", "/v1/leases?ttl=8s", at=elsewhere)["id"]
+        net.wait_for("a lease without renewals expires",
+                     lambda: is_full() and ask("GET", unrenewed, at=elsewhere)[0] == 404, PATIENCE_S)
+        self.assertIsNone(holder.wait(0), log.read_text())
+        self.assertEqual(len(made("GET", "/v1/locks", at=elsewhere)["locks"]), 1)
 
 
 if __name__ == "__main__":

@@ -431,7 +431,7 @@ impl App {
         StreamSlot::take(&self.0.watchers, client, self.0.watchers_max)
     }
 
-    /// Counts a stream of gRPC. Only its connection limits it.
+    /// Counts a stream of gRPC or of renewals. Only its connection limits it.
     pub(crate) fn open_grpc_stream(&self, client: Option<Consumer>) -> Result<StreamSlot, Full> {
         StreamSlot::take(&self.0.grpc_streams, client, u32::MAX as usize)
     }

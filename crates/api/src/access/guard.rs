@@ -35,6 +35,7 @@ use tower_service::Service;
 
 use crate::access::auth::{Credential, Policy, Principal, TOKEN_START, User};
 use crate::access::own_host;
+use crate::access::renewal::{renewer, renews};
 use crate::access::sender::peer;
 use crate::access::shown::{Shown, bearer};
 use crate::access::users::Remembered;
@@ -43,7 +44,7 @@ use crate::consistent::unread;
 use crate::consul::store;
 use crate::etcd::{self, Call, Counted};
 use crate::exchange::answer::unbuffered;
-use crate::exchange::in_flight::InFlight;
+use crate::exchange::in_flight::{InFlight, Kind};
 use crate::exchange::refusal::{Refusal, short};
 use crate::server::connection::Connection;
 use crate::ui;
@@ -278,7 +279,7 @@ fn admit(
             app.handle()
                 .budget()
                 .note_request(stranger.as_ref(), 0, true);
-            check_limits(app, stranger.as_ref(), request)?;
+            check_rate(app, stranger.as_ref())?;
             return Err(refusal);
         }
     };
@@ -288,21 +289,21 @@ fn admit(
             .budget()
             .note_request(consumer.as_ref(), 0, true)
     };
-    check_limits(app, consumer.as_ref(), request).inspect_err(count)?;
     let connection = request.extensions().get::<Connection>();
+    let kind = match reads(call, request) {
+        true => Kind::Read,
+        false if renews(request) => Kind::Renewal,
+        false => Kind::Write,
+    };
+    check_limits(app, consumer.as_ref(), connection, kind).inspect_err(count)?;
     let has_principal = client.is_some();
     let in_flight = match has_principal {
-        true => InFlight::new(
-            app.handle().budget(),
-            consumer.clone(),
-            connection,
-            reads(call, request),
-        )
-        .inspect_err(count)?,
+        true => InFlight::new(app.handle().budget(), consumer.clone(), connection, kind)
+            .inspect_err(count)?,
         // Unauthenticated requests have a separate memory budget. Pass `None` for `connection`,
         // because the HTTP/2 code already limits how many of these requests are open on a
         // connection.
-        false => InFlight::new(app.tokenless(), consumer, None, false)?,
+        false => InFlight::new(app.tokenless(), consumer, None, Kind::Write)?,
     };
     let identity = Shown::of(call, request).identity(&app.policy(), client.as_ref());
     let identity = Arc::new(identity.at(peer(request)));
@@ -341,23 +342,35 @@ fn consumer(client: Option<&Principal>, request: &Request) -> Option<Consumer> {
     }
 }
 
-/// Returns a refusal if the client has too many connections, or sends too many
-/// requests.
-fn check_limits(app: &App, client: Option<&Consumer>, request: &Request) -> Result<(), Refusal> {
-    let Some(client) = client else {
-        return Ok(());
-    };
-    if let (Consumer::Named(name), Some(connection)) =
-        (client, request.extensions().get::<Connection>())
-        && !connection.place.belongs_to(name)
-    {
-        let detail = format!(
-            "'{name}' has reached the connection limit for one client, and all of these connections are busy: close some, or use another node"
-        );
-        return Err(Refusal::new(Code::Overloaded, detail));
+/// Returns a refusal if the client has too many connections, or sends too many requests. Its
+/// renewals have the same limits once more.
+fn check_limits(
+    app: &App,
+    client: Option<&Consumer>,
+    connection: Option<&Connection>,
+    kind: Kind,
+) -> Result<(), Refusal> {
+    let renewer = client.filter(|_| kind == Kind::Renewal).map(renewer);
+    if let (Some(Consumer::Named(name)), Some(connection)) = (client, connection) {
+        let place = &connection.place;
+        let has_place = match &renewer {
+            None => place.belongs_to(name),
+            // The client's later requests on this connection may find no other place.
+            Some(renewer) => place.is_of(name) || place.belongs_to(renewer),
+        };
+        if !has_place {
+            let detail = format!(
+                "'{name}' has reached the connection limit for one client, and all of these connections are busy: close some, or use another node"
+            );
+            return Err(Refusal::new(Code::Overloaded, detail));
+        }
     }
-    match app.rates() {
-        Some(rates) if !rates.admit(client, Instant::now()) => Err(Refusal::new(
+    check_rate(app, renewer.map(Consumer::Named).as_ref().or(client))
+}
+
+fn check_rate(app: &App, client: Option<&Consumer>) -> Result<(), Refusal> {
+    match app.rates().zip(client) {
+        Some((rates, client)) if !rates.admit(client, Instant::now()) => Err(Refusal::new(
             Code::TooManyRequests,
             "this client sends more requests per second than the node allows (--requests-per-second): send fewer, or combine many operations in one request (POST /v1/batch)",
         )),

@@ -8,6 +8,7 @@ mod own_host;
 pub(crate) mod permission;
 pub(crate) mod permit;
 pub(crate) mod rates;
+pub(crate) mod renewal;
 pub(crate) mod reviews;
 pub(crate) mod sender;
 mod shown;

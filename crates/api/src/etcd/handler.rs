@@ -18,6 +18,7 @@ use super::call::{Call, Protocol};
 use super::received::Received;
 use crate::access::auth::{Principal, Role};
 use crate::access::permission::check_role;
+use crate::access::renewal::renews;
 use crate::access::sender::{client, identity, peer};
 use crate::app::App;
 use crate::exchange::body;
@@ -57,7 +58,8 @@ pub(crate) async fn handle(
     });
     let in_flight = InFlight::of(request.extensions());
     let mut slots = Slots::default();
-    if protocol == Protocol::Json
+    let is_limited = protocol == Protocol::Json && !renews(&request);
+    if is_limited
         && access != Access::Anyone
         && let Some(turns) = app.gateway()
     {
@@ -96,11 +98,11 @@ pub(crate) async fn handle(
         return Ok(response.map(Body::new));
     };
     // The response is a stream. With HTTP/1.1, each stream occupies a connection. So a
-    // stream of the JSON gateway counts towards the node's limit for open streams.
+    // stream of the JSON gateway counts towards the limit for open streams, unless it renews.
     if let Some(consumer) = in_flight.clone().map(InFlight::into_client) {
-        let slot = match protocol {
-            Protocol::Json => app.open_stream(consumer),
-            Protocol::Grpc => app.open_grpc_stream(consumer),
+        let slot = match is_limited {
+            true => app.open_stream(consumer),
+            false => app.open_grpc_stream(consumer),
         };
         slots.stream = Some(slot.map_err(too_many_watchers)?);
     }

@@ -60,6 +60,16 @@ pub(crate) const ANSWER_TURN_MAX: Duration = Duration::from_secs(25);
 /// The default size limit for a request body. A route can set its own limit.
 pub(crate) const BODY_BYTES_MAX: usize = 2 << 20;
 
+/// Decides how much of the memory budget a request can use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// It changes nothing.
+    Read,
+    Write,
+    /// See [`renewal`](crate::access::renewal).
+    Renewal,
+}
+
 /// The memory that one request takes from the budget. The memory is released when the last clone of
 /// this value is dropped.
 #[derive(Clone, Debug)]
@@ -84,13 +94,12 @@ struct Share {
 }
 
 impl InFlight {
-    /// Counts a request that has just arrived. `client` is the client whose limits
-    /// apply. `reads` tells that the request changes nothing.
+    /// Counts a request that has just arrived. `client` is the client whose limits apply.
     pub(crate) fn new(
         budget: &Budget,
         client: Option<Consumer>,
         connection: Option<&Connection>,
-        reads: bool,
+        kind: Kind,
     ) -> Result<Self, Refusal> {
         let is_beside_others = connection.is_some_and(|connection| connection.is_beside_others);
         let free = match is_beside_others {
@@ -99,9 +108,10 @@ impl InFlight {
         };
         let in_flight = Self(Arc::new(Share {
             budget: budget.clone(),
-            account: match reads {
-                true => budget.yielding(client),
-                false => budget.request(client),
+            account: match kind {
+                Kind::Read => budget.yielding(client),
+                Kind::Write => budget.request(client),
+                Kind::Renewal => budget.renewing(client),
             },
             large_body: OnceLock::new(),
             large_answer: OnceLock::new(),

@@ -3,9 +3,10 @@
 //! All listeners of a port share its limits. The limits depend on how many files the process can
 //! open (`ulimit -n`). If the port refuses a client, it sends the reason, and then closes the
 //! connection. The connections of refused clients have a separate, small limit. They do not count
-//! towards the normal connection limit.
+//! towards the normal connection limit. If the reason is a full port, a renewal is still served on
+//! such a connection.
 
-use std::future::{pending, ready};
+use std::future::pending;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU32;
@@ -20,6 +21,7 @@ use dui_node::{Admission, Admitted, Bounds, Budget, Descriptors, FILES_REMEDY, i
 use rustls::pki_types::{CertificateDer, UnixTime};
 
 use crate::access::guard::Routes;
+use crate::access::renewal::renews;
 use crate::app::App;
 use crate::etcd::Call;
 use crate::exchange::refusal::Refusal;
@@ -144,29 +146,39 @@ impl Port {
         if let Some(app) = app
             && let Err(refusal) = app.policy().check_host(is_local)
         {
-            return self.refuse(peer, || refusal);
+            return self.refuse(peer, refusal, None);
         }
+        let routes = Routes {
+            app: app.clone(),
+            router: router.clone(),
+        };
         match served.admit(peer.ip()) {
             Some(place) => Some(Accepted {
                 port: self.clone(),
                 tls: self.tls(),
-                routes: Routes {
-                    app: app.clone(),
-                    router: router.clone(),
-                },
+                routes,
                 place,
                 keep_alive: true,
                 head_timeout: HEAD_TIMEOUT,
             }),
-            None => self.refuse(peer, full),
+            None => self.refuse(peer, full(), app.is_some().then_some(routes)),
         }
     }
 
-    fn refuse(&self, peer: SocketAddr, why: impl FnOnce() -> Refusal) -> Option<Accepted> {
+    /// Answers each request with `refusal`, except that `renewing` serves renewals.
+    fn refuse(
+        &self,
+        peer: SocketAddr,
+        refusal: Refusal,
+        renewing: Option<Routes>,
+    ) -> Option<Accepted> {
         let place = self.0.refused.admit(peer.ip())?;
-        let refusal = why();
-        let router =
-            Router::new().fallback(move |request: Request| ready(refusal_of(&request, refusal)));
+        let router = Router::new().fallback(move |request: Request| async move {
+            match renewing.filter(|_| renews(&request)) {
+                Some(routes) => routes.answer(request).await,
+                None => Ok(refusal_of(&request, refusal)),
+            }
+        });
         Some(Accepted {
             port: self.clone(),
             tls: self.tls(),
@@ -218,7 +230,7 @@ impl Port {
     pub(crate) fn refuse_plain(&self, peer: SocketAddr) -> Option<Accepted> {
         self.note_protocol(peer, "http");
         let detail = "this port has TLS: use https://, and for a dui command pass the certificate of the node's authority (--ca-file or DUI_CA_FILE)";
-        self.refuse(peer, || Refusal::new(Code::TlsNeeded, detail))
+        self.refuse(peer, Refusal::new(Code::TlsNeeded, detail), None)
     }
 
     /// Logs a protocol mismatch. `spoken` is what the client uses: `http`, `tls` or `old_tls`.

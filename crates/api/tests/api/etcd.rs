@@ -347,10 +347,12 @@ async fn the_json_gateway_has_as_many_requests_open_as_one_connection() {
         let reader = reader.clone();
         async move { reader.send(range).await.status() }
     });
-    // A request for `/version` does not count against the limit of the gateway.
+    // A request for `/version` and a renewal do not count against the limit of the gateway.
     let version = Request::get("http://127.0.0.1/version").body(Body::empty());
     let version = reader.send(version.unwrap()).await;
     assert_eq!(version.status(), StatusCode::OK);
+    let renewal = reader.send(post("/v3/lease/keepalive", json!({"ID": 1})));
+    assert_eq!(renewal.await.status(), StatusCode::OK);
     assert!(!range.is_finished(), "it waits for its turn");
     drop(opened);
     assert_eq!(range.await.unwrap(), StatusCode::OK);

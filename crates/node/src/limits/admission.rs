@@ -240,6 +240,14 @@ impl Admitted {
         }
     }
 
+    /// Whether this connection already counts towards the limit of the client `name`.
+    #[doc(hidden)]
+    pub fn is_of(&self, name: &str) -> bool {
+        let consumer = self.consumer.lock();
+        let consumer = consumer.unwrap_or_else(PoisonError::into_inner);
+        matches!(&*consumer, Consumer::Named(known) if &**known == name)
+    }
+
     /// Counts this connection towards the limit of the client that has authenticated as `name`.
     /// Returns `false` if this client has reached its limit, and all connections that could be
     /// replaced are busy.

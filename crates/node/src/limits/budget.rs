@@ -123,6 +123,14 @@ impl Budget {
         self.account(self.0.bytes_max / 16 * 11, consumer)
     }
 
+    /// The same as [`Self::request`], but the account can use a further 1/32 of the budget. It is
+    /// for renewals, which must pass when other requests have used up their part. With 1/16, the
+    /// share of one client would leave nothing for the writes of others.
+    #[doc(hidden)]
+    pub fn renewing(&self, consumer: Option<Consumer>) -> Account {
+        self.account(self.0.bytes_max / 32 * 25, consumer)
+    }
+
     /// Waits until `claim` has grown by `bytes`. `meanwhile` is the memory that the request needs
     /// for waiting. Safe to cancel.
     ///

@@ -116,9 +116,9 @@ pub(crate) async fn serve(stream: Stream, begun: Bytes, session: Session) -> hyp
         .serve_connection(TokioIo::new(Adapter::new(socket)), service);
     let mut http = pin!(http);
     if !keep_alive {
-        // The server has accepted this connection only so that it can send an error response. Every
-        // request on the connection is refused. Give the client `head_timeout` to read the
-        // response, and then close the connection.
+        // The server has accepted this connection only so that it can send an error response, or
+        // serve a renewal. Give the client `head_timeout` to read the response, and then close the
+        // connection.
         let _ = timeout(head_timeout, http).await;
         return Ok(());
     }
