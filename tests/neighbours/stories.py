@@ -10,6 +10,7 @@ import shutil
 import unittest
 
 from tests.harness import busy, faults, lab, net, story
+from tests.harness.access import Access
 from tests.harness.scales import memory_mib
 from tests.neighbours import neighbours
 from tests.neighbours.scene import PATIENCE_S, Quiet, Scene
@@ -57,6 +58,38 @@ class Neighbours(unittest.TestCase):
             flood.end()
             self.assertEqual([it.wait(PATIENCE_S) for it in streams], [0, 0], log.read_text())
         self.assertRegex(scene.logged(event="request_slow", principal="quiet")["operation"], "Grant|Put|Renew")
+
+    def test_renewals_pass_their_own_clients_uploads_on_a_thin_link(self):
+        scene = Scene(self.stage)
+        for method, request in [
+            ("user/add", {"name": "root", "password": "secret"}),
+            ("role/add", {"name": "root"}),
+            ("user/grant", {"user": "root", "role": "root"}),
+            ("enable", {}),
+        ]:
+            scene.call(scene.at_leader, f"auth/{method}", request)
+        login = scene.call(scene.at_leader, "auth/authenticate", {"name": "root", "password": "secret"})
+        user = Access(scene.access.ca, login["token"])
+        session = scene.json(user, "PUT", "/v1/session/create", '{"TTL": "1h"}')["ID"]
+        renewals = [f"/v1/leases/{scene.json(user, 'POST', '/v1/leases?ttl=1h')['id']}", f"/v1/session/renew/{session}"]
+        net.sh("ip", "link", "set", "lo", "mtu", "1500")
+        peer_port = scene.ports[scene.leader()] + 1
+        for words in [
+            "qdisc add dev lo root handle 1: htb",
+            "class add dev lo parent 1: classid 1:1 htb rate 1gbit quantum 1500",
+            "qdisc add dev lo parent 1:1 tbf rate 2mbit burst 16kb latency 50ms",
+            f"filter add dev lo parent 1: protocol ip u32 match ip dport {peer_port} 0xffff flowid 1:1",
+        ]:
+            net.sh("tc", *words.split())
+        large = busy.Request("PUT", "/v1/consistent/large", b"v" * 300_000)
+        flood = busy.flood(self.stage, user, [scene.at_worker], large, 30)
+
+        def has_lasted():
+            for renewal in renewals:
+                scene.json(user, "PUT", renewal)
+            return sum(flood.report()["answers"].values()) >= 60
+
+        net.wait_for("two rounds of uploads have ended", has_lasted, PATIENCE_S)
 
     def test_no_token_passes_its_quota_or_fills_the_store(self):
         scene = Scene(self.stage, "--quota-bytes", "4MiB")

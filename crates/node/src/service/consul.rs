@@ -209,6 +209,14 @@ impl Call for Read {
         reading(Method::ConsulRead, self.is_stale)
     }
 
+    fn travels_as(&self) -> Method {
+        match self.subject {
+            // Each renewal of a session begins with this read.
+            Some(Subject::Session(_)) => Method::Renew,
+            _ => Method::ConsulRead,
+        }
+    }
+
     fn subject(&self) -> (Method, &[u8]) {
         match &self.subject {
             Some(Subject::Key(key) | Subject::Tree(key)) => (Method::ConsulRead, key.as_bytes()),

@@ -56,6 +56,11 @@ pub(super) trait Call: Clone + Send + Sync {
         (self.plan().0, &[])
     }
 
+    /// The method whose link the request takes.
+    fn travels_as(&self) -> Method {
+        self.plan().0
+    }
+
     /// The request as another node gets it.
     fn encoded(&self) -> Vec<u8>;
 
@@ -115,6 +120,7 @@ impl Service {
     /// Carries out a request, here or at the leader.
     pub(super) async fn call<C: Call>(&self, call: C) -> Result<C::Output, Error> {
         let plan @ Plan(method, needs, effect) = call.plan();
+        let route = (plan, call.travels_as());
         let began = Instant::now();
         let _timed = Timed(self, &call, began);
         let search = self.timeout.min(TIME_MAX);
@@ -125,7 +131,7 @@ impl Service {
         loop {
             let known = self.replica().place();
             is_here = is_here && self.consistent.has_copy();
-            let error = match self.path(plan, is_here, older, tries.until).await {
+            let error = match self.path(route, is_here, older, tries.until).await {
                 Ok(path) => {
                     let (node, path) = path.unzip();
                     let sent = method.is_long().then(Instant::now);
@@ -208,7 +214,7 @@ impl Service {
     /// The node that carries out a request, and the way to it. `None` means this node.
     async fn path(
         &self,
-        Plan(method, needs, _): Plan,
+        (Plan(method, needs, _), travels_as): (Plan, Method),
         is_here: bool,
         older: Option<NodeId>,
         until: Instant,
@@ -234,7 +240,7 @@ impl Service {
             let path = Box::pin(self.while_leading(node, until, connecting)).await?;
             return Ok(Some((node, path)));
         }
-        let path = self.reach(node, method, until).await?;
+        let path = self.reach(node, travels_as, until).await?;
         if let Path::Older(..) = path {
             self.check_older(method)?;
         }

@@ -165,7 +165,8 @@ impl Links {
 }
 
 fn key(to: NodeId, method: Method) -> Key {
-    (to, method == Method::Renew)
+    // A renewal of a user waits for the verdict on its login.
+    (to, matches!(method, Method::Renew | Method::Rights))
 }
 
 /// `other` has the stages of the other link to the same node, if that one has begun earlier.
