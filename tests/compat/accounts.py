@@ -34,6 +34,13 @@ def enable(node: nodes.Node) -> None:
     log_in(node, "root")
 
 
+def disable(node: nodes.Node) -> None:
+    """From now on, the node is used without a login."""
+    log_in(node, "root")
+    call(node, "disable")
+    node.headers = {}
+
+
 def log_in(node: nodes.Node, name: str) -> None:
     """The following requests to this node are made as this user."""
     node.headers = {}

@@ -8,6 +8,7 @@ A fixture has the formats that its release leaves on a disk. b017cf02 raises the
 straight to 5, so no release has written a Raft file of format 3 or 4. `b017cf02-migrated` has the records that
 came with version 4, and `b017cf02-upgraded` has files of formats 2 and 5 side by side. In the same way,
 0aa44f28 skips format 6. `0aa44f28-init` has the records and the state that came with version 6: see `enrolled`.
+`cfaf14ac-init` also has jobs and limited tokens, and `cfaf14ac-upgraded` has changes with and without stamps.
 """
 
 import json
@@ -15,7 +16,7 @@ import shutil
 import signal
 import tarfile
 
-from tests.compat import accounts, contents, enrolled, instances, sessions
+from tests.compat import accounts, contents, enrolled, instances, prepared, sessions, stamps
 from tests.compat.releases import FIXTURES, RELEASES, Release
 from tests.harness import faults, lab, net, stores
 from tests.robustness import nested, snapshots
@@ -24,7 +25,7 @@ from tests.robustness.fleet import Fleet, eventually, require
 # The paths to read, by the kind of data.
 Paths = dict[str, list[str]]
 # The fixture whose data directory a release upgrades.
-EARLIER = {"b017cf02": "8f292eb4", "0aa44f28": "b017cf02-upgraded"}
+EARLIER = {"b017cf02": "8f292eb4", "0aa44f28": "b017cf02-upgraded", "cfaf14ac": "0aa44f28-upgraded"}
 
 
 def main():
@@ -32,7 +33,8 @@ def main():
     wanted.append((f"{RELEASES[1].commit}-nested", RELEASES[1], nested_transactions))
     wanted.append((f"{RELEASES[2].commit}-migrated", RELEASES[2], migrated))
     wanted += [(f"{release.commit}-upgraded", release, upgraded) for release in RELEASES if release.commit in EARLIER]
-    wanted += [(f"{release.commit}-init", release, None) for release in RELEASES if release.has_init]
+    wanted += [(f"{release.commit}-init", release, enrolled) for release in RELEASES if release.has_init]
+    wanted += [(f"{release.commit}-prepared", release, prepared) for release in RELEASES if release.has_stamps]
     missing = [(name, release, fill) for name, release, fill in wanted if not (FIXTURES / name).exists()]
     # A build can need the network, so it comes before the first namespace.
     binaries = {release: release.binary(print) for _, release, _ in missing}
@@ -40,14 +42,18 @@ def main():
         lab.enter_namespace()
         stage = lab.Stage("fixture", binaries[release])
         try:
-            print(shutil.copytree(make(stage, release, fill) if fill else enrolled.make(stage), FIXTURES / name))
+            print(shutil.copytree(make(stage, release, fill), FIXTURES / name))
         finally:
             stage.end_processes()
             shutil.rmtree(stage.dir)
 
 
 def make(stage, release, fill):
-    """Runs one manager. Returns the directory with the files of the fixture."""
+    """`fill` is a module that founds a cluster, or a function that fills one manager. Returns the directory."""
+    if fill is enrolled:
+        return enrolled.make(stage, release)
+    if fill is prepared:
+        return prepared.make(stage)
     fleet = Fleet(stage, net.hosts(stage, 1), 1, key_files=True, wrap=in_the_past)
     (host,), out = fleet.hosts, stage.dir / "fixture"
     out.mkdir()
@@ -59,6 +65,8 @@ def make(stage, release, fill):
     answers["views"] = fleet.get(host, "/v1/views")["views"]
     answers["revision"] = fleet.get(host, "/v1/consistent")["revision"] if release.has_consistent_entries else 1
     flags = []
+    if release.has_stamps:
+        answers["stamps"] = stamps.read(fleet.node(host))
     if release.has_sessions and fill is everything:
         answers["sessions"] = sessions.read(fleet.node(host))
     if release.has_users and fill is everything:
@@ -91,6 +99,8 @@ def everything(fleet, release):
             accounts.write(fleet.node(fleet.leader()), part)
         if release.has_sessions:
             sessions.write(fleet.node(fleet.leader()), part)
+        if release.has_stamps:
+            stamps.write(fleet.node(fleet.leader()), part)
         return contents.write(fleet, release, part)
 
     before = write("snapshot")

@@ -36,6 +36,11 @@ class Release(typing.NamedTuple):
         return self.cluster_version >= 7
 
     @property
+    def has_stamps(self) -> bool:
+        """Records of jobs, prepared secrets, and tokens with a quota or a certificate came with the same release."""
+        return self.cluster_version >= 8
+
+    @property
     def is_behind(self) -> bool:
         """Whether an upgrade to this build raises the cluster version."""
         return self.cluster_version < CLUSTER_VERSION
@@ -55,4 +60,10 @@ class Release(typing.NamedTuple):
         return str(builder(self.commit))
 
 
-RELEASES = [Release("4ec9aad4", 1), Release("8f292eb4", 2), Release("b017cf02", 5), Release("0aa44f28", 7)]
+RELEASES = [
+    Release("4ec9aad4", 1),
+    Release("8f292eb4", 2),
+    Release("b017cf02", 5),
+    Release("0aa44f28", 7),
+    Release("cfaf14ac", 8),
+]

@@ -153,7 +153,7 @@ class Host:
         return port
 
     def _wait_for_namespace(self):
-        mine = os.readlink("/proc/self/ns/net")
+        mine = os.readlink("/proc/thread-self/ns/net")
         deadline = time.monotonic() + 5
         while time.monotonic() < deadline:
             try:
