@@ -1,4 +1,4 @@
-"""A leader whose link drops large packets gives way in time, although its followers run the last release.
+"""A leader whose link drops large packets gives way in time, although its followers run 0.3.0.
 
 They do not say whether they wait for their disks, so only the leader's own test of its links can tell.
 """
@@ -10,11 +10,12 @@ from tests.harness import faults, lab, net, verdict
 from tests.health.ward import Ward
 from tests.robustness.fleet import binary
 
+RELEASE = next(release for release in RELEASES if release.commit == "0aa44f28")
 PAUSE_S_MAX, LARGE = 10, "v" * 2_000
 
 
 def main(show):
-    old, show.binary = str(RELEASES[-1].binary(show.say)), binary()
+    old, show.binary = str(RELEASE.binary(show.say)), binary()
     lab.enter_namespace()
     ward = Ward(show, net.hosts(show, 4))
     leader, *others = ward.hosts
