@@ -15,6 +15,8 @@ from tests.harness import story
 RELEASED = {REPO / f"docs/{name}.md" for name in (
     "clients", "config", "doctor", "errors", "health", "metrics", "protocol", "security", "services", "sizing",
     "tuning", "operating/compose", "operating/kubernetes", "operating/leader", "operating/swarm", "operating/systemd",
+    "api", "consul", "containers", "kubernetes", "locks", "production", "troubleshooting", "upgrade",
+    "internals/protocol", "internals/tuning",
 )}
 
 
