@@ -1,7 +1,8 @@
 """Held: all nodes of a cluster of `dui init` go to this build with `--hold-version`, take writes, and go back.
 
 The release then has all data, from the snapshots, the logs and a backup of this build. A second upgrade lets the
-version rise. The hold is a variable, which the release ignores.
+version rise. The hold is a variable, which 0.3.0 ignores. If the release has the cluster version of this build,
+the hold must do nothing, and the way back is open all the same.
 """
 
 import json
@@ -18,7 +19,7 @@ from tests.robustness.fleet import Fleet, eventually, name, require
 from tests.robustness.load import Load
 
 HOLD = "DUI_HOLD_VERSION=true"
-# The release does not know the limits of the last two. It must refuse them, and not give them more rights.
+# 0.3.0 does not know the limits of the last two. It must refuse them, and not give them more rights.
 TOKENS = {"plain": [], "quota": ["--quota", "1MiB"], "reader": ["--read-prefix", "other/"]}
 
 
@@ -66,7 +67,7 @@ class Held(RollingHosts):
         # Their checks fail, which the verdict would show.
         for instance in services["instances"]:
             contents.delete(fleet.node(worker), f"/v1/instances/{instance}")
-        self.tokens_work("plain")
+        self.tokens_work(*TOKENS if self.release.has_stamps else ["plain"])
 
         self.let_rise()
         self.tokens_work(*TOKENS)
@@ -118,7 +119,7 @@ class Held(RollingHosts):
         fleet.succeed(host, "lock", f"job/{part}", "--cooldown", "1h", "--", "true")
         fleet.succeed(host, "lock", f"job-{part}", "--cooldown", "1h", "--", "true")
         has_record = fleet.dui(host, "get", f"job/{part}.runs", "--consistent").returncode == 0
-        require(has_record == (self.release.cluster_version >= 8), "no record blocks the lock 'job' in the release")
+        require(has_record == self.release.has_stamps, "a job has a record unless that blocks the release's lock 'job'")
         fleet.succeed(host, "lock", f"job/shard-{part}", "--slots", "2", "--", "true")
         for kind, flags in TOKENS.items():
             token = f"{kind}-{part}"

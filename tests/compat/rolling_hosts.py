@@ -119,8 +119,8 @@ class RollingHosts(Rolling):
                 rows = json.loads(done.stdout)["members"]
                 said = {row["name"]: row["keys"] for row in rows if row["state"] == "alive"}
                 due = own
-                if self.build(node.host) == "the release":
-                    # It reads shared entries, which hosts of this build do not write. So it must not name their keys.
+                if self.build(node.host) == "the release" and not self.release.has_stamps:
+                    # 0.3.0 reads shared entries, which later hosts do not write. So it must not name their keys.
                     older = {it.name for it in fleet.cluster.live if self.build(it.host) == "the release"}
                     due = {member: keys if member in older else None for member, keys in own.items()}
                 require(said == due, f"dui keys of {self.build(node.host)} at {node.name} says {said}, not {due}")

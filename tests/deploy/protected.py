@@ -2,7 +2,7 @@
 
     python3 -m tests.deploy.protected BINARY [TEST…]
 
-Each also upgrades an installation of the last release, which has key files.
+Each also upgrades an installation of 0.3.0, which has key files.
 """
 
 import json
