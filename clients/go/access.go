@@ -182,7 +182,7 @@ func (c *Client) CreateTokenWith(ctx context.Context, wanted NewToken, options T
 		NewToken
 		TokenOptions
 		TTL string `json:"ttl,omitempty"`
-	}{wanted, options, lifetime(wanted.TTL)})
+	}{wanted, options, ttlText(wanted.TTL)})
 }
 
 // Tokens returns the tokens that the cluster keeps.
@@ -200,7 +200,7 @@ func (c *Client) Invite(ctx context.Context, wanted NewInvitation) (Invitation, 
 	return create[Invitation](ctx, c, "/v1/invitations", struct {
 		NewInvitation
 		TTL string `json:"ttl,omitempty"`
-	}{wanted, lifetime(wanted.TTL)})
+	}{wanted, ttlText(wanted.TTL)})
 }
 
 // Invitations returns the invitations with which a host can still join.
@@ -239,7 +239,7 @@ func create[T any](ctx context.Context, c *Client, path string, wanted any) (T, 
 	return do[T](ctx, c, call{method: http.MethodPost, path: path, contentType: "application/json", body: body}, operateTimeout)
 }
 
-func lifetime(ttl time.Duration) string {
+func ttlText(ttl time.Duration) string {
 	if ttl == 0 {
 		return ""
 	}

@@ -47,6 +47,8 @@ type Client struct {
 	tokenFile *tokenFile
 	// Requests queue for a connection, so renewals have connections of their own.
 	renewing *http.Client
+	life     *lifetime
+	log      *reporter
 }
 
 // New returns a client of the nodes at these addresses. At least one is needed. An
@@ -56,22 +58,18 @@ func New(addresses ...string) (*Client, error) {
 	if len(addresses) == 0 {
 		return nil, &Error{Kind: BadAddress, Why: "give at least one"}
 	}
-	var bases, secured []string
+	var bases []string
 	for _, address := range addresses {
 		base, err := baseURL(address)
 		if err != nil {
 			return nil, err
 		}
 		bases = append(bases, base)
-		secured = append(secured, securedURL(address, base))
 	}
-	return &Client{
-		http:     newHTTP(nil),
-		renewing: newHTTP(nil),
-		nodes:    newNodes(bases, secured),
-		timeout:  DefaultTimeout,
-		ids:      new(requestIDs),
-	}, nil
+	given := append([]string(nil), addresses...)
+	client := &Client{nodes: newNodes(bases, given), timeout: DefaultTimeout, ids: new(requestIDs), log: new(reporter)}
+	client.connect(nil)
+	return client, nil
 }
 
 // WithTimeout returns a client with another longest wait for each answer. The default
@@ -241,6 +239,8 @@ type call struct {
 	never bool
 	// Whether something ends if the request is late.
 	renews bool
+	// Whether a follower sends it; see tries.follows.
+	follows bool
 	// If set, the answer has no limit of size or time, but may pause only for this long.
 	pauseMax time.Duration
 }
@@ -258,9 +258,11 @@ func get[T any](ctx context.Context, c *Client, path string) (T, error) {
 
 // do sends a call, and returns the answer. Any node may send it.
 func do[T any](ctx context.Context, c *Client, request call, timeout time.Duration) (T, error) {
+	ctx, cancel := c.life.bind(ctx)
+	defer cancel()
 	// Round removes the monotonic time, because the monotonic clock of Go stops while the
 	// machine sleeps.
-	tries := tries{nodes: c.nodes, began: time.Now().Round(0)}
+	tries := tries{nodes: c.nodes, began: time.Now().Round(0), follows: request.follows}
 	var sent string
 	for {
 		address := c.nodes.address()
@@ -282,10 +284,11 @@ func do[T any](ctx context.Context, c *Client, request call, timeout time.Durati
 		changes := request.method != http.MethodGet
 		if changes && tries.areTooLate(err) || !tries.goOn(ctx, address, err, request.isRepeatable()) {
 			if changes {
-				return answer, tries.result(ctx, err)
+				return answer, c.life.explain(ctx, tries.result(ctx, err))
 			}
-			return answer, tries.resultOfRead(ctx, err)
+			return answer, c.life.explain(ctx, tries.resultOfRead(ctx, err))
 		}
+		c.log.debug(err, "turning from %s to another node", address)
 	}
 }
 
@@ -332,6 +335,9 @@ func (c *Client) send(ctx context.Context, request call, address string, timeout
 }
 
 func (c *Client) sendWith(ctx context.Context, token string, request call, address string, timeout time.Duration) (*http.Response, error) {
+	if c.nodes.unusable != nil {
+		return nil, c.nodes.unusable
+	}
 	out, err := http.NewRequestWithContext(ctx, request.method, address+request.path, bytes.NewReader(request.body))
 	if err != nil {
 		return nil, &Error{Kind: BadAddress, Address: address, Why: err.Error(), err: err}

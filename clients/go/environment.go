@@ -23,7 +23,8 @@ const fileBytesMax = 4 << 20
 //   - DUI_TOKEN, or else DUI_TOKEN_FILE: the token. If a node refuses it, the file is read again.
 //   - DUI_CA_FILE: the authority of the nodes; see WithCAFile.
 //   - DUI_SERVER_NAME: the name that their certificates must have, instead of the address.
-//   - DUI_CLIENT_CERT and DUI_CLIENT_KEY: the files of a client certificate.
+//   - DUI_CLIENT_CERT and DUI_CLIENT_KEY: the files of a client certificate; see
+//     WithCertificateFiles.
 func FromEnv() (*Client, error) {
 	client, err := New(addressesOfEnv()...)
 	if err != nil {

@@ -1,8 +1,10 @@
 package dui
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"net/http"
 )
 
 // Kind says what a failed request may have changed.
@@ -37,9 +39,28 @@ type Error struct {
 	// Why is the error message of the system, or says what is wrong with the address.
 	Why string
 	err error
+	// If set, it replaces the advice of the Kind, which would mislead.
+	text string
+	// Whether the program has ended the call, by its context or by Close.
+	isInterrupted bool
+}
+
+// interrupted returns the error of a call that the program has ended. No node is at fault.
+func interrupted(kind Kind, address string, cause error) error {
+	text := cause.Error()
+	switch cause {
+	case context.Canceled:
+		text = "the context of the call was cancelled"
+	case context.DeadlineExceeded:
+		text = "the deadline of the call's context has passed"
+	}
+	return &Error{Kind: kind, Address: address, Why: cause.Error(), err: cause, text: text, isInterrupted: true}
 }
 
 func (e *Error) Error() string {
+	if e.text != "" {
+		return e.text
+	}
 	switch e.Kind {
 	case BadAddress:
 		return fmt.Sprintf("'%s' is not an address of a node: %s, for example http://127.0.0.1:7777", e.Address, e.Why)
@@ -72,7 +93,8 @@ type Problem struct {
 	Detail string `json:"detail"`
 	// Code is the stable word for this kind of error; see docs/errors.md.
 	Code Code `json:"code"`
-	// IDs is set with CodeAmbiguousName. It has the ids of the members with this name.
+	// IDs is set with CodeAmbiguousName. It has the ids of the members with this name. With
+	// CodeLockHeld, it has the key that blocks the lock, if that key is no client's place.
 	IDs []string `json:"ids,omitempty"`
 	// Acked is set with CodeAckTimeout. It says how many members have stored the write
 	// durably so far.
@@ -176,6 +198,24 @@ func CodeOf(err error) Code {
 		return problem.Code
 	}
 	return ""
+}
+
+// MayPass returns whether the same call may succeed later, without a change: no node has answered,
+// or the node is busy or has no leader. It is false for a wrong token, a missing right or a bad
+// request, and if the context or Close has ended the call.
+//
+// As the argument failed of a follower, it goes on in an outage, and ends after other errors.
+func MayPass(err error) bool {
+	var problem *Problem
+	if errors.As(err, &problem) {
+		// The status 507 is an exception. It means that there is no memory for entries.
+		return problem.Status == http.StatusTooManyRequests || problem.Status >= 500 && problem.Status <= 504
+	}
+	var failed *Error
+	if !errors.As(err, &failed) || failed.isInterrupted {
+		return false
+	}
+	return failed.Kind == Unreachable || failed.Kind == Timeout || failed.Kind == Broken
 }
 
 func kindOf(err error) Kind {

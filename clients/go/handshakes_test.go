@@ -22,7 +22,7 @@ func TestABurstOfRequestsBeginsFewHandshakes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	opener, address := &handshakes{}, silent.Addr().String()
+	opener, address := &handshakes{open: context.Background()}, silent.Addr().String()
 	for begun := 0; begun < handshakesMax; begun++ {
 		go opener.dial(context.Background(), "tcp", address)
 		connection, err := silent.Accept()
@@ -71,8 +71,9 @@ func TestRenewalsDoNotWaitBehindOtherRequests(t *testing.T) {
 
 	// It ends before the hanging handshakes do.
 	lease := Lease{ID: "1", TTL: DefaultTimeout - time.Second}
-	kept := client.keep(lease, time.Now())
-	defer kept.stop()
+	kept := must(client.keep(lease, clock()))
+	must(0, kept.hold("the lease", "", 0))
+	defer kept.abandon()
 	select {
 	case <-renewed:
 	case <-kept.lost:

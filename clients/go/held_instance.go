@@ -26,7 +26,7 @@ type HeldInstance struct {
 func (h *HeldInstance) Ended() <-chan struct{} { return h.ended }
 
 // Err returns why the instance is no longer held. It is nil before that, and if Close has
-// ended the hold.
+// ended the hold. After Client.Close, it is ErrClosed.
 func (h *HeldInstance) Err() error {
 	select {
 	case <-h.ended:
@@ -58,6 +58,7 @@ func (c *Client) Hold(ctx context.Context, registration Registration) (*HeldInst
 	request.renews = true
 	address := c.nodes.address()
 	// The caller ends wanted. The timers end only open, so their errors can be told apart.
+	ctx, unbind := c.life.bind(ctx)
 	wanted, release := context.WithCancel(ctx)
 	open, abort := context.WithCancel(wanted)
 	held := &HeldInstance{release: release, ended: make(chan struct{})}
@@ -71,7 +72,9 @@ func (c *Client) Hold(ctx context.Context, registration Registration) (*HeldInst
 		err = &Error{Kind: Timeout, Address: address, Why: c.timeout.String(), err: context.DeadlineExceeded}
 	}
 	if err != nil {
+		err = c.life.explain(ctx, err)
 		release()
+		unbind()
 		if response != nil {
 			response.Body.Close()
 		}
@@ -80,10 +83,10 @@ func (c *Client) Hold(ctx context.Context, registration Registration) (*HeldInst
 
 	go func() {
 		defer close(held.ended)
-		defer release()
+		defer unbind()
 		held.err = drain(response, abort, address)
 		if wanted.Err() != nil {
-			held.err = ctx.Err()
+			held.err = c.life.cause(ctx)
 		}
 	}()
 	return held, nil

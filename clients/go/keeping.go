@@ -17,31 +17,66 @@ type KeptLease struct {
 	// ID is for ConsistentOptions.Lease.
 	ID string
 
-	client *Client
-	kept   *kept
+	kept *kept
 }
 
 // KeepLease is like GrantLease, but renews the lease until Release, even if the context ends
 // before.
 func (c *Client) KeepLease(ctx context.Context, ttl time.Duration) (*KeptLease, error) {
-	asked := time.Now()
+	ctx, cancel := c.life.bind(ctx)
+	defer cancel()
+	lease, err := c.grantKept(ctx, ttl)
+	if err != nil {
+		return nil, err
+	}
+	if lease.certain() < lease.TTL-lease.TTL/renewalShare {
+		// A slow grant has used up time that the lease may still have. If the lease is certain
+		// all the same, the keeper can try on.
+		if err = lease.confirm(ctx); MayPass(err) && lease.certain() > 0 {
+			err = nil
+		}
+	}
+	if err == nil {
+		err = lease.hold("lease "+lease.ID, "", 0)
+	}
+	if err != nil {
+		lease.abandon()
+		if ctx.Err() != nil {
+			err = c.interruption(ctx)
+		}
+		return nil, err
+	}
+	return &KeptLease{lease.ID, lease}, nil
+}
+
+// grantKept creates a lease, and passes it to the keeper.
+func (c *Client) grantKept(ctx context.Context, ttl time.Duration) (*kept, error) {
+	if !c.life.takes.take(ctx) {
+		return nil, c.interruption(ctx)
+	}
+	defer c.life.takes.giveBack()
+	asked := clock()
 	lease, err := c.GrantLease(ctx, ttl)
 	if err != nil {
 		return nil, err
 	}
-	return &KeptLease{lease.ID, c, c.keep(lease, asked)}, nil
+	return c.keep(lease, asked)
 }
+
+// Ending returns a channel that is closed when only a third of the time to live is still certain,
+// and together with Lost; see Lock.Ending.
+func (l *KeptLease) Ending() <-chan struct{} { return l.kept.Ending() }
 
 // Lost returns a channel that is closed when the lease may have ended: another client has
-// revoked it, or no renewal has succeeded in time.
-func (l *KeptLease) Lost() <-chan struct{} { return l.kept.lost }
+// revoked it, no renewal has succeeded in time, or this program has released it.
+func (l *KeptLease) Lost() <-chan struct{} { return l.kept.Lost() }
+
+// Err returns nil until Lost is closed, and then the reason; see Lock.Err.
+func (l *KeptLease) Err() error { return l.kept.Err() }
 
 // Release revokes the lease, which deletes its entries. If the lease had already ended, the
-// error has the code CodeUnknownLease.
-func (l *KeptLease) Release(ctx context.Context) error {
-	l.kept.stop()
-	return l.client.RevokeLease(ctx, l.ID)
-}
+// error has the code CodeUnknownLease. For the context and a second call, see Lock.Release.
+func (l *KeptLease) Release(ctx context.Context) error { return l.kept.release(ctx) }
 
 // KeptInstance is a held instance that is registered again whenever its node has lost it.
 type KeptInstance struct {
@@ -57,7 +92,7 @@ type KeptInstance struct {
 // until Close, or until the context is done. It returns an error if the first registration
 // fails. After that, the client never gives up.
 func (c *Client) KeepInstance(ctx context.Context, registration Registration) (*KeptInstance, error) {
-	ctx, release := context.WithCancel(ctx)
+	ctx, release := c.life.bind(ctx)
 	first, err := c.Hold(ctx, registration)
 	if err != nil {
 		release()
@@ -67,12 +102,15 @@ func (c *Client) KeepInstance(ctx context.Context, registration Registration) (*
 	kept.err.Store(new(error))
 	go func() {
 		defer close(kept.ended)
+		defer release()
 		<-first.Ended()
 		for sleep(ctx, holdRetry) == nil {
 			held, err := c.Hold(ctx, registration)
 			kept.err.Store(&err)
 			if err == nil {
 				<-held.Ended()
+			} else if ctx.Err() == nil {
+				c.log.debug(err, "trying again to register instance %q", kept.Instance.ID)
 			}
 		}
 	}()

@@ -1,26 +1,14 @@
+// Lock: locks and elections, as a program sees them.
+
 package dui
 
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"net/http"
 	"net/url"
 	"strconv"
 	"time"
-)
-
-const (
-	// The default time to live of a lock.
-	lockTTL = 10 * time.Second
-	// A client waits for this time at one node, and then asks again. So it notices if its
-	// connection is dead.
-	lockRound = 20 * time.Second
-	// Wait after an error, before the client asks again.
-	lockPause = 100 * time.Millisecond
-	// Divisors of the time to live: for the interval between renewals, for the silence after
-	// which the next node is asked too, and for the pause after all nodes have refused.
-	renewals, renewalTries, renewalTriesMax = 4, 6, 20
 )
 
 // LockOptions are the options of a lock or an election. The zero value, or nil, is
@@ -53,17 +41,32 @@ type Lock struct {
 	kept   *kept
 }
 
-// Lost returns a channel that is closed when another client may have the lock. This
-// happens if this client could not renew the lock for a while. If the machine has
-// slept, the channel may be closed some seconds late.
-func (l *Lock) Lost() <-chan struct{} { return l.kept.lost }
+// Ending returns a channel that is closed when the work under the lock must stop: renewals fail,
+// and only a third of the time to live is still certain. It is also closed together with Lost. It
+// stays closed if a later renewal succeeds, so release the lock and take it again.
+func (l *Lock) Ending() <-chan struct{} { return l.kept.Ending() }
 
-// Release releases the lock, and returns when the next client can have it. If the
-// client had already lost the lock, the error has the code CodeUnknownLease.
-func (l *Lock) Release(ctx context.Context) error {
-	l.kept.stop()
-	return l.client.RevokeLease(ctx, l.Lease)
-}
+// Lost returns a channel that is closed when another client may have the lock: no renewal has
+// succeeded in time, the lease was revoked, the key was deleted, or this program has released the
+// lock. Err says which.
+//
+// Ending, Lost and Err read the clock, so a process that was paused learns of the loss with its
+// next call. On Linux, the time for which the machine has slept counts, too.
+func (l *Lock) Lost() <-chan struct{} { return l.kept.Lost() }
+
+// Err returns nil until Lost is closed, and then the reason: ErrReleased, an error with the code
+// CodeLockLost or CodeUnknownLease, or one that wraps the error of the last renewal, if any.
+func (l *Lock) Err() error { return l.kept.Err() }
+
+// Release releases the lock, and returns when the next client can have it. It first closes Ending
+// and Lost. If the lease had already ended, the error has the code CodeUnknownLease. A second
+// Release does nothing, and returns nil.
+//
+// Release also works if the context has ended, so it can be deferred. After errors that may pass,
+// it tries again while the lease is certain: for at least 2 s, and at most for the client's timeout
+// plus 4 s. If the deadline of the context comes first, Release returns then, and the client goes
+// on in the background.
+func (l *Lock) Release(ctx context.Context) error { return l.kept.release(ctx) }
 
 // Leadership is the leadership of this client in an election, until Resign.
 type Leadership struct{ *Lock }
@@ -138,6 +141,11 @@ func (p *LockPlace) UnmarshalJSON(data []byte) error {
 // a lock in the order in which they asked for it. If etcdctl or a client of etcd has a
 // lock with the same name, this client waits, too. The client has the lock until
 // Release, even if the context ends before.
+//
+// Lock fails if no node answers at first. Once it waits, it goes on after each error that may
+// pass. If its lease expires meanwhile, it queues again. If somebody revokes its lease or deletes
+// its key, the error has the code CodeUnknownLease. When the context is done, Lock gives up its
+// place, and returns within a second.
 func (c *Client) Lock(ctx context.Context, name string, options *LockOptions) (*Lock, error) {
 	return c.lock(ctx, name, options, false)
 }
@@ -152,21 +160,22 @@ func (c *Client) TryLock(ctx context.Context, name string, options *LockOptions)
 	return lock, err
 }
 
-func (c *Client) lock(ctx context.Context, name string, options *LockOptions, once bool) (*Lock, error) {
-	query, who := url.Values{}, ""
+func (c *Client) lock(ctx context.Context, name string, options *LockOptions, isTry bool) (*Lock, error) {
+	w := c.newWaiter("lock", name, "/v1/locks/"+escape(name)+"/acquire", nil, options)
+	w.isTry = isTry
 	if options != nil {
-		who = options.Who
+		w.value = []byte(options.Who)
 		if options.Slots > 1 {
-			query.Set("slots", strconv.Itoa(options.Slots))
+			w.query.Set("slots", strconv.Itoa(options.Slots))
 		}
 	}
-	return c.take(ctx, "/v1/locks/"+escape(name)+"/acquire", query, []byte(who), options, once)
+	return w.take(ctx)
 }
 
 // Campaign waits until this client leads the election. Then it announces a value to all
-// others, such as an address. The value must not be empty.
+// others, such as an address. The value must not be empty. It waits as Lock does.
 func (c *Client) Campaign(ctx context.Context, name string, value []byte, options *LockOptions) (*Leadership, error) {
-	lock, err := c.take(ctx, "/v1/elections/"+escape(name)+"/campaign", url.Values{}, value, options, false)
+	lock, err := c.newWaiter("the leadership of", name, "/v1/elections/"+escape(name)+"/campaign", value, options).take(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -175,39 +184,31 @@ func (c *Client) Campaign(ctx context.Context, name string, value []byte, option
 
 // Observe follows the leader of an election, and the value that the leader announces.
 // It sends the present leader, and then each change, until the context is done. The
-// leader is nil if no client leads. If no node answers, Observe passes the error to
-// failed, if failed is not nil, and tries again. When the context is done, or failed
-// returns false, it closes the channel.
+// leader is nil if no client leads. For failed and the end of the channel, see Follow.
 func (c *Client) Observe(ctx context.Context, name string, failed func(error) bool) <-chan *LockPlace {
-	leaders := make(chan *LockPlace)
-	go func() {
-		defer close(leaders)
-		query, known := url.Values{}, uint64(0)
-		for ctx.Err() == nil {
-			request := call{method: http.MethodGet, path: withQuery("/v1/elections/"+escape(name), query)}
-			queue, err := do[LockQueue](ctx, c, request, lockRound+c.timeout+margin)
-			if err != nil {
-				if ctx.Err() == nil && failed != nil && !failed(err) || sleep(ctx, lockPause) != nil {
-					return
-				}
-				continue
-			}
-			var leader *LockPlace
-			revision := uint64(0)
-			if len(queue.Holders) > 0 {
-				leader, revision = &queue.Holders[0], queue.Holders[0].Revision
-			}
-			if len(query) == 0 || revision != known {
-				select {
-				case leaders <- leader:
-				case <-ctx.Done():
-				}
-			}
-			known = revision
-			query = url.Values{"after": {strconv.FormatUint(known, 10)}, "wait": {milliseconds(lockRound)}}
+	round, limit := c.poll(lockRound, c.timeout+margin)
+	query, known := url.Values{}, uint64(0)
+	return follow(ctx, c, followerOf("the election", name), failed, func(f *follower, send func(*LockPlace)) {
+		request := call{method: http.MethodGet, path: withQuery("/v1/elections/"+escape(name), query), follows: true}
+		queue, err := do[LockQueue](f.ctx, c, request, limit)
+		if err != nil {
+			// The wait does not grow, because a program needs to know its new leader soon.
+			f.failures = 2
+			f.report(err)
+			return
 		}
-	}()
-	return leaders
+		f.served()
+		var leader *LockPlace
+		revision := uint64(0)
+		if len(queue.Holders) > 0 {
+			leader, revision = &queue.Holders[0], queue.Holders[0].Revision
+		}
+		if len(query) == 0 || revision != known {
+			send(leader)
+		}
+		known = revision
+		query = url.Values{"after": {strconv.FormatUint(known, 10)}, "wait": {milliseconds(round)}}
+	})
 }
 
 // Locks returns all locks, each with its holders and the clients that wait for it.
@@ -224,167 +225,4 @@ func (c *Client) Elections(ctx context.Context) ([]LockQueue, error) {
 		Elections []LockQueue `json:"elections"`
 	}](ctx, c, "/v1/elections")
 	return list.Elections, err
-}
-
-// take waits until this client has the lock or leads. With once, it does not wait, and
-// takes the lock only if it is free.
-func (c *Client) take(ctx context.Context, path string, query url.Values, value []byte, options *LockOptions, once bool) (*Lock, error) {
-	ttl := lockTTL
-	if options != nil && options.TTL > 0 {
-		ttl = options.TTL
-	}
-	asked := time.Now()
-	lease, err := c.GrantLease(ctx, ttl)
-	if err != nil {
-		return nil, err
-	}
-	kept := c.keep(lease, asked)
-	round := lockRound
-	if once {
-		round = 0
-	}
-	query.Set("lease", lease.ID)
-	query.Set("wait", milliseconds(round))
-	// The client may repeat this request, because the lease already has its place in the
-	// queue.
-	request := call{method: http.MethodPost, path: withQuery(path, query), body: value, repeatable: true}
-	for {
-		// Round removes the monotonic time, because the monotonic clock of Go stops while the
-		// machine sleeps.
-		sent := time.Now().Round(0)
-		held, err := do[struct {
-			Name  string `json:"name"`
-			Key   string `json:"key"`
-			Token uint64 `json:"token"`
-		}](ctx, c, request, round+c.timeout+margin)
-		isHeld := CodeOf(err) == CodeLockHeld
-		if err == nil && time.Since(sent) > lease.TTL/renewals || (err == nil || isHeld) && kept.isLost() {
-			// This process may have been paused before it read the answer. Then it may have lost
-			// the lock again. Or no node has renewed the lease for a while. If the lease still
-			// exists, the client goes on renewing it.
-			asked = time.Now()
-			if _, late := c.KeepAlive(ctx, lease.ID); late != nil {
-				err, isHeld = late, false
-			} else {
-				kept.stop()
-				kept = c.keep(lease, asked)
-			}
-		}
-		if err == nil {
-			return &Lock{held.Name, held.Key, held.Token, lease.ID, c, kept}, nil
-		}
-		if once || ctx.Err() != nil || !isHeld && (!mayPass(err) || kept.isLost()) {
-			kept.stop()
-			// End the lease, so that the next client does not have to wait for it.
-			end, cancel := context.WithTimeout(context.Background(), c.timeout)
-			defer cancel()
-			_ = c.RevokeLease(end, lease.ID)
-			return nil, err
-		}
-		if !isHeld {
-			_ = sleep(ctx, lockPause)
-		}
-	}
-}
-
-// kept is a lease that is renewed until stop. After a renewal, the lease exists at
-// least for its time to live, which begins when the renewal is sent. So the holder
-// knows how long the lease certainly exists.
-type kept struct {
-	lost chan struct{}
-	stop context.CancelFunc
-}
-
-func (c *Client) keep(lease Lease, asked time.Time) *kept {
-	ctx, stop := context.WithCancel(context.Background())
-	kept := &kept{make(chan struct{}), stop}
-	go func() {
-		if c.renew(ctx, lease, asked.Add(lease.TTL)) {
-			close(kept.lost)
-		}
-	}()
-	return kept
-}
-
-func (k *kept) isLost() bool {
-	select {
-	case <-k.lost:
-		return true
-	default:
-		return false
-	}
-}
-
-// renew renews a lease until the context is done, or until the lease may have ended. In
-// the second case it returns true. A slow renewal stays open beside the next one, because
-// its answer still counts.
-func (c *Client) renew(ctx context.Context, lease Lease, ends time.Time) bool {
-	request := renewalOf(lease.ID)
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	type try struct {
-		asked   time.Time
-		address string
-		err     error
-	}
-	answers, failures := make(chan *try), 0
-	// The latest renewal, unless it has succeeded.
-	var latest *try
-	// A slow answer has used up a part of the interval already.
-	due := ends.Add(lease.TTL/renewals - lease.TTL)
-	for {
-		if ends.Before(due) {
-			due = ends
-		}
-		var answer *try
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Until(due)):
-		case answer = <-answers:
-		}
-		switch {
-		case ctx.Err() != nil:
-			return false
-		case !time.Now().Before(ends):
-			return true
-		case answer == nil:
-			if latest != nil {
-				c.nodes.turnFrom(latest.address)
-			}
-			latest = &try{asked: time.Now(), address: c.nodes.address()}
-			due = latest.asked.Add(lease.TTL / renewalTries)
-			go func(it *try) {
-				_, it.err = once[Lease](ctx, c, request, it.address, lease.TTL)
-				select {
-				case answers <- it:
-				case <-ctx.Done():
-				}
-			}(latest)
-		case answer.err == nil:
-			if end := answer.asked.Add(lease.TTL); end.After(ends) {
-				ends = end
-			}
-			if answer == latest {
-				latest, due, failures = nil, answer.asked.Add(lease.TTL/renewals), 0
-			}
-		case CodeOf(answer.err) == CodeUnknownLease:
-			return true
-		case answer == latest:
-			due, failures = answer.asked, (failures+1)%len(c.nodes.bases)
-			if failures == 0 {
-				due = due.Add(lease.TTL / renewalTriesMax)
-			}
-		}
-	}
-}
-
-// mayPass returns whether the same request may succeed later, without a change.
-func mayPass(err error) bool {
-	var problem *Problem
-	if errors.As(err, &problem) {
-		// The status 507 is an exception. It means that there is no memory for entries.
-		return problem.Status == http.StatusTooManyRequests || problem.Status >= 500 && problem.Status <= 504
-	}
-	kind := kindOf(err)
-	return kind == Unreachable || kind == Timeout || kind == Broken
 }

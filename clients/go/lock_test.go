@@ -11,6 +11,21 @@ import (
 	"time"
 )
 
+// oldNode is a node of a release that renews one lease for each request, and watches none.
+func oldNode(serve http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, "/v1/leases:") {
+			refuse(w, 404, CodeUnknownPath)
+		} else {
+			serve(w, r)
+		}
+	}
+}
+
+func refuse(w http.ResponseWriter, status int, code Code) {
+	http.Error(w, fmt.Sprintf(`{"status":%d,"code":%q,"detail":%[2]q}`, status, code), status)
+}
+
 func TestClientsGetALockOneAfterTheOtherAndLateWritesAreRefused(t *testing.T) {
 	_, client := startLed(t, "ann", "bo", "cy")
 	ctx := soon(t)
@@ -98,7 +113,7 @@ func TestAClientKeepsItsLockIfTheLeaseHasOutlivedTheSilenceOfAllNodes(t *testing
 	const ttl = time.Second
 	var answered atomic.Bool
 	renewed := make(chan struct{}, 100)
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := httptest.NewServer(oldNode(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case strings.HasSuffix(r.URL.Path, "/acquire"):
 			// After this time, the client can no longer know whether its lease exists.
@@ -138,7 +153,7 @@ func TestAClientKeepsItsLockIfTheLeaseHasOutlivedTheSilenceOfAllNodes(t *testing
 
 func TestARenewalCountsAlthoughTheNextOneWasSentBeforeItsAnswer(t *testing.T) {
 	renewals := make(chan chan struct{}, 100)
-	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	node := httptest.NewServer(oldNode(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPut {
 			answer := make(chan struct{})
 			renewals <- answer

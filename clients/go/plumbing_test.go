@@ -87,7 +87,7 @@ func TestAFollowerGetsTheDifferencesAfterACompactionARestoreAndInANewCluster(t *
 			write(t, client, strings.Join(puts[number-100:], " "))
 		}
 	}
-	follow := client.FollowConsistent(ctx, "k", mayPass)
+	follow := client.FollowConsistent(ctx, "k", MayPass)
 	expect(t, follow, "+k0000")
 	revision, count := uint64(0), 0
 	err := client.ConsistentEntries(ctx, "k", nil, func(ConsistentEntry) error {
@@ -111,7 +111,7 @@ func TestAFollowerGetsTheDifferencesAfterACompactionARestoreAndInANewCluster(t *
 	must(clientAt(t, bo.client).Restore(ctx, backup))
 	expect(t, follow, "+k0001 +ka -kb complete")
 
-	follow = client.FollowConsistent(ctx, "ka", mayPass)
+	follow = client.FollowConsistent(ctx, "ka", MayPass)
 	expect(t, follow, "+ka complete")
 	bo.kill()
 	var last error
@@ -133,8 +133,8 @@ func TestFollowersGoOnAtAnotherNodeAndAKeptInstanceReturnsWithItsOwn(t *testing.
 	eventually(t, "a leader", func() bool { _, err := atBo.Leases(ctx); return err == nil })
 	awaitInstances(t, atBo, ServiceQuery{}, 0, Passing)
 	both := must(fromEnv(t, "DUI_ADDR="+bo.client+","+ann.client))
-	keys := both.FollowConsistent(ctx, "", mayPass)
-	webs := both.FollowServices(ctx, ServiceQuery{Name: "web", Healthy: true}, mayPass)
+	keys := both.FollowConsistent(ctx, "", MayPass)
+	webs := both.FollowServices(ctx, ServiceQuery{Name: "web", Healthy: true}, MayPass)
 	expect(t, keys, "complete")
 	expect(t, webs, "complete")
 	kept := must(atBo.KeepInstance(ctx, Registration{Name: "db", Port: 81}))
@@ -161,7 +161,7 @@ func TestAFollowerLeavesASilentNode(t *testing.T) {
 	eventually(t, "a leader", func() bool { _, err := atBo.Leases(ctx); return err == nil })
 	ctx, cancel := context.WithTimeout(ctx, silenceMax-time.Second)
 	defer cancel()
-	keys := must(fromEnv(t, "DUI_ADDR="+bo.client+","+ann.client)).FollowConsistent(ctx, "", mayPass)
+	keys := must(fromEnv(t, "DUI_ADDR="+bo.client+","+ann.client)).FollowConsistent(ctx, "", MayPass)
 	expect(t, keys, "complete")
 	must(0, bo.command.Process.Signal(syscall.SIGSTOP))
 	write(t, clientAt(t, ann.client), "+a")
@@ -429,7 +429,7 @@ func TestAllWorkGoesOnWithAnotherToken(t *testing.T) {
 	eventually(t, "the instance is back", func() bool {
 		return len(must(admin.Services(ctx, ServiceQuery{Name: "web"})).Instances) == 1
 	})
-	prints(t, "false 0", held.kept.isLost(), len(done))
+	prints(t, "<nil> 0", held.Err(), len(done))
 	prints(t, "<nil> <nil>", held.Release(ctx), <-done)
 }
 

@@ -25,12 +25,14 @@ const repeatMax = 5 * time.Minute
 type nodes struct {
 	bases   []string
 	current atomic.Int64
-	// The bases for a client with a CA.
-	secured []string
+	// The addresses as the program wrote them. The configuration of TLS decides their schemes.
+	given []string
+	// If set, each request fails with this error.
+	unusable error
 }
 
-func newNodes(bases, secured []string) *nodes {
-	all := &nodes{bases: bases, secured: secured}
+func newNodes(bases, given []string) *nodes {
+	all := &nodes{bases: bases, given: given}
 	// Different clients of the same nodes begin with different nodes.
 	all.current.Store(int64(chance() * float64(len(bases))))
 	return all
@@ -38,6 +40,16 @@ func newNodes(bases, secured []string) *nodes {
 
 func (n *nodes) address() string {
 	return n.bases[int(n.current.Load())%len(n.bases)]
+}
+
+// after returns the next address in the list.
+func (n *nodes) after(address string) string {
+	for index := len(n.bases) - 1; index >= 0; index-- {
+		if n.bases[index] == address {
+			return n.bases[(index+1)%len(n.bases)]
+		}
+	}
+	return address
 }
 
 // turnFrom uses another node from now on. If another request has already changed the
@@ -59,6 +71,9 @@ type tries struct {
 	round []error
 	// The time of the first try.
 	began time.Time
+	// A follower tries again by itself. It must not wait for silent nodes in several rounds before
+	// it says that it is behind.
+	follows bool
 }
 
 // goOn waits until the next try, and returns false if there is none. With only one
@@ -82,7 +97,7 @@ func (t *tries) goOn(ctx context.Context, address string, err error, repeatable 
 		// If a node has already waited for a leader, another round would not help.
 		waited := hasWaited(err)
 		for _, earlier := range t.round {
-			waited = waited || CodeOf(earlier) == CodeNoLeader
+			waited = waited || CodeOf(earlier) == CodeNoLeader || t.follows && kindOf(earlier) == Timeout
 		}
 		return done < rounds && !waited && sleep(ctx, wait(done)) == nil
 	}
@@ -167,6 +182,14 @@ func wait(done int) time.Duration {
 		full = waitMax
 	}
 	return full/2 + time.Duration(chance()*float64(full)/2)
+}
+
+// shortWait is like wait, but at most 400 ms. It is for requests that others wait for.
+func shortWait(done int) time.Duration {
+	if done > 4 {
+		done = 4
+	}
+	return wait(done)
 }
 
 func sleep(ctx context.Context, span time.Duration) error {

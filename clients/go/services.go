@@ -179,7 +179,18 @@ type ServiceQuery struct {
 
 // Services returns the instances of the whole cluster that the query selects.
 func (c *Client) Services(ctx context.Context, selected ServiceQuery) (InstanceList, error) {
-	path, query, timeout := "/v1/services", url.Values{}, c.timeout
+	timeout := c.timeout
+	if selected.After != 0 {
+		if selected.Wait <= 0 {
+			selected.Wait = servicesWait
+		}
+		timeout += selected.Wait
+	}
+	return do[InstanceList](ctx, c, selected.call(), timeout)
+}
+
+func (selected ServiceQuery) call() call {
+	path, query := "/v1/services", url.Values{}
 	if selected.Name != "" {
 		path += "/" + escape(selected.Name)
 	}
@@ -190,14 +201,10 @@ func (c *Client) Services(ctx context.Context, selected ServiceQuery) (InstanceL
 		query.Set("healthy", "true")
 	}
 	if selected.After != 0 {
-		if selected.Wait <= 0 {
-			selected.Wait = servicesWait
-		}
 		query.Set("index", strconv.FormatUint(selected.After, 10))
 		query.Set("wait", milliseconds(selected.Wait))
-		timeout += selected.Wait
 	}
-	return do[InstanceList](ctx, c, call{method: http.MethodGet, path: withQuery(path, query)}, timeout)
+	return call{method: http.MethodGet, path: withQuery(path, query)}
 }
 
 // Register registers an instance at the node, or replaces the instance with the same id.

@@ -1,9 +1,11 @@
 package dui
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"os"
@@ -14,14 +16,38 @@ import (
 // WithTLSConfig returns a client with this configuration for nodes at https://
 // addresses. It has its own connections. If the configuration has RootCAs, an address
 // without a scheme uses TLS, unless it is on loopback.
+//
+// If it has a client certificate, such an address uses TLS on loopback, too. If an address then
+// begins with http://, each call fails with an *Error of kind BadAddress.
 func (c *Client) WithTLSConfig(config *tls.Config) *Client {
 	other := *c
-	other.http, other.renewing = newHTTP(config), newHTTP(config)
-	if config != nil && config.RootCAs != nil {
-		other.nodes = newNodes(c.nodes.secured, c.nodes.secured)
-		other.nodes.current.Store(c.nodes.current.Load())
+	other.connect(config)
+	if config == nil {
+		return &other
+	}
+	if hasCertificate := len(config.Certificates) > 0 || config.GetClientCertificate != nil; hasCertificate || config.RootCAs != nil {
+		other.nodes = c.nodes.secured(hasCertificate)
 	}
 	return &other
+}
+
+// secured returns the nodes for a client with a CA, or with a certificate of its own.
+func (n *nodes) secured(hasCertificate bool) *nodes {
+	other := &nodes{given: n.given}
+	other.current.Store(n.current.Load())
+	for _, given := range n.given {
+		if hasCertificate && !strings.Contains(given, "://") {
+			given = "https://" + given
+		}
+		// New has checked the address.
+		base, _ := baseURL(given)
+		if hasCertificate && strings.HasPrefix(base, "http://") {
+			why := "a client certificate needs TLS: use https://, or give no certificate"
+			other.unusable = &Error{Kind: BadAddress, Address: given, Why: why, text: fmt.Sprintf("cannot use '%s': %s", given, why)}
+		}
+		other.bases = append(other.bases, securedURL(given, base))
+	}
+	return other
 }
 
 // securedURL returns the base URL for a client with a CA, whose token must not cross a
@@ -53,7 +79,8 @@ func (c *Client) WithCAFile(path string) (*Client, error) {
 
 // WithCertificateFiles returns a client that sends this certificate to nodes that
 // accept a certificate instead of a token. Both files are PEM texts. The client has its
-// own connections.
+// own connections. An address without a scheme then uses TLS, also on loopback. An address
+// with http:// is an *Error of kind BadAddress, because the node would never see the certificate.
 func (c *Client) WithCertificateFiles(certificate, key string) (*Client, error) {
 	identity, err := tls.LoadX509KeyPair(certificate, key)
 	if err != nil {
@@ -61,7 +88,11 @@ func (c *Client) WithCertificateFiles(certificate, key string) (*Client, error) 
 	}
 	config := c.tlsConfig()
 	config.Certificates = []tls.Certificate{identity}
-	return c.WithTLSConfig(config), nil
+	other := c.WithTLSConfig(config)
+	if other.nodes.unusable != nil {
+		return nil, other.nodes.unusable
+	}
+	return other, nil
 }
 
 // tlsConfig returns a copy of the present configuration.
@@ -72,12 +103,12 @@ func (c *Client) tlsConfig() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS13}
 }
 
-// newHTTP returns an HTTP client that has no connections yet.
-func newHTTP(config *tls.Config) *http.Client {
+// newHTTP returns an HTTP client that has no connections yet. Its handshakes end with open.
+func newHTTP(open context.Context, config *tls.Config) *http.Client {
 	dialer := &net.Dialer{Timeout: DefaultTimeout}
 	transport := &http.Transport{
 		DialContext:         dialer.DialContext,
-		DialTLSContext:      (&handshakes{config: config}).dial,
+		DialTLSContext:      (&handshakes{open: open, config: config}).dial,
 		MaxIdleConnsPerHost: 256,
 		IdleConnTimeout:     20 * time.Second,
 		TLSClientConfig:     config,

@@ -7,19 +7,16 @@ import (
 	"hash/maphash"
 	"reflect"
 	"sort"
-	"sync"
+	"strings"
 	"time"
 )
 
-// The wait of one request for instances. A node whose host has vanished is noticed after
-// this time.
+// The wait of one request for instances at a client's only node. If the host of that node has
+// vanished, the client notices after this time.
 const followWait = 15 * time.Second
 
-// The same for a client that has other nodes to turn to.
-const shortFollowWait = 3 * time.Second
-
-// Update is what FollowConsistent and FollowServices report. A map to which you apply each
-// update stays equal to the cluster's state, and never has to be cleared.
+// Update is what FollowConsistent, FollowRevisions and FollowServices report. A map to which you
+// apply each update stays equal to the cluster's state, and never has to be cleared.
 type Update[T any] struct {
 	// Change is Put or Deleted, and says what has happened to Item.
 	Change ChangeKind
@@ -29,108 +26,99 @@ type Update[T any] struct {
 	Complete bool
 }
 
-// follower connects the goroutine that follows with its caller.
-type follower[T any] struct {
-	ctx     context.Context
-	stop    context.CancelFunc
-	updates chan Update[T]
-	// A watch and a listing can fail at the same time.
-	mutex  sync.Mutex
-	failed func(error) bool
-	// The next step waits longer for each of these.
-	failures int
-}
-
-// follow repeats step until the context is done, or failed returns false.
-func follow[T any](ctx context.Context, failed func(error) bool, step func(*follower[T])) <-chan Update[T] {
-	ctx, stop := context.WithCancel(ctx)
-	f := &follower[T]{ctx: ctx, stop: stop, updates: make(chan Update[T]), failed: failed}
-	go func() {
-		defer close(f.updates)
-		defer stop()
-		for ctx.Err() == nil && (f.failures == 0 || sleep(ctx, wait(f.failures)) == nil) {
-			step(f)
-		}
-	}()
-	return f.updates
-}
-
-func (f *follower[T]) send(update Update[T]) {
-	// Once an update is dropped, no later one may get through, least of all Complete.
-	if f.ctx.Err() == nil {
-		select {
-		case f.updates <- update:
-		case <-f.ctx.Done():
-		}
-	}
-}
-
-// report passes an error to the caller, and returns whether to go on.
-func (f *follower[T]) report(err error) bool {
-	f.mutex.Lock()
-	defer f.mutex.Unlock()
-	if f.ctx.Err() == nil && f.failed != nil && !f.failed(err) {
-		f.stop()
-	}
-	return f.ctx.Err() == nil
-}
-
 // FollowConsistent sends the consistent entries whose keys begin with prefix, then Complete,
 // and then each change, once and in order, also if a node is lost.
 //
 // If changes are no longer kept, as after a compaction or a restore, it sends the differences
 // from the new state, and Complete again. A deleted entry has only its key and a revision.
 // For failed and the end of the channel, see Follow.
+//
+// Between two updates of one transaction, your map has a state that the store never had.
+// FollowRevisions avoids that.
 func (c *Client) FollowConsistent(ctx context.Context, prefix string, failed func(error) bool) <-chan Update[ConsistentEntry] {
-	known := knownEntries{maphash.MakeSeed(), map[string][2]uint64{}}
-	return follow(ctx, failed, func(f *follower[ConsistentEntry]) {
-		if err := known.untilGap(f, c, prefix); err != nil && CodeOf(err) != CodeCompacted {
-			f.report(err)
+	known := newKnownEntries(prefix)
+	return follow(ctx, c, followerOf("the prefix", prefix), failed, func(f *follower, send func(Update[ConsistentEntry])) {
+		known.untilGap(f, send, func() {})
+	})
+}
+
+// FollowRevisions sends the updates of FollowConsistent in lists, without Complete. If you apply
+// each list as a whole and in its order, you always have a state that the store has had.
+//
+// The first list has the present entries, and may be empty. Then each revision that changes one
+// of the entries has one list. If changes are no longer kept, one list has all differences from
+// the new state. For failed and the end of the channel, see Follow.
+func (c *Client) FollowRevisions(ctx context.Context, prefix string, failed func(error) bool) <-chan []Update[ConsistentEntry] {
+	known := newKnownEntries(prefix)
+	// It outlasts a gap. The differences after the gap build on the updates before it.
+	var pending []Update[ConsistentEntry]
+	return follow(ctx, c, followerOf("the prefix", prefix), failed, func(f *follower, send func([]Update[ConsistentEntry])) {
+		flush := func() {
+			send(pending)
+			pending = nil
 		}
-		f.failures++
+		known.untilGap(f, func(update Update[ConsistentEntry]) {
+			if update.Complete {
+				flush()
+			} else {
+				pending = append(pending, update)
+			}
+		}, func() {
+			if len(pending) > 0 {
+				flush()
+			}
+		})
 	})
 }
 
 // knownEntries has the revision of each reported key, and a hash of its value. A new cluster
 // can have another value at the same revision.
 type knownEntries struct {
-	seed  maphash.Seed
-	marks map[string][2]uint64
+	prefix string
+	seed   maphash.Seed
+	marks  map[string][2]uint64
 }
 
-func (k knownEntries) untilGap(f *follower[ConsistentEntry], c *Client, prefix string) (err error) {
-	ctx, cancel := context.WithCancel(f.ctx)
-	changes := c.Follow(ctx, WatchFilter{AllConsistent: true, ConsistentPrefix: prefix}, f.report)
-	defer func() {
-		cancel()
-		for range changes {
-		}
-	}()
+func newKnownEntries(prefix string) knownEntries {
+	return knownEntries{prefix, maphash.MakeSeed(), map[string][2]uint64{}}
+}
+
+// untilGap reports the present state and then each change. It calls revisionEnds after the last
+// change of each revision.
+func (k knownEntries) untilGap(f *follower, send func(Update[ConsistentEntry]), revisionEnds func()) {
+	var err error
 	isListed, listedAt := false, uint64(0)
-	for watched := range changes {
+	f.watch(WatchFilter{AllConsistent: true, ConsistentPrefix: k.prefix}, func(watched Watched) bool {
 		switch {
 		case !isListed && watched.Kind == Progress:
 			// The watch opens first, because this event ties it to the cluster. A watch from the
 			// listing's revision could reach a new cluster, and wait there in silence.
-			if listedAt, err = k.list(f, c, prefix); err != nil {
-				return err
-			}
-			isListed, f.failures = true, 0
-		case watched.Kind == Compacted:
-			return nil
+			listedAt, err = k.list(f, send)
+			isListed = err == nil
 		case isListed && watched.Kind == ConsistentChanged && watched.Consistent.Revision > listedAt:
-			k.tell(f, watched.Change, *watched.Consistent)
+			k.tell(send, watched.Change, *watched.Consistent)
+			// An id ends with the number of changes that were sent of an unfinished revision.
+			if strings.HasSuffix(watched.ID, ".0") {
+				revisionEnds()
+			}
 		}
+		if isListed {
+			f.served()
+		}
+		return err == nil && watched.Kind != Compacted
+	})
+	if err != nil && CodeOf(err) != CodeCompacted {
+		f.report(err)
 	}
-	return nil
+	f.failures++
 }
 
 // list reports how the present entries differ from the known ones, and returns their revision.
-func (k knownEntries) list(f *follower[ConsistentEntry], c *Client, prefix string) (uint64, error) {
+func (k knownEntries) list(f *follower, send func(Update[ConsistentEntry])) (uint64, error) {
 	present := map[string]bool{}
-	revision, err := c.eachConsistent(f.ctx, prefix, nil, func(entry ConsistentEntry) error {
+	revision, err := f.client.eachConsistent(f.ctx, k.prefix, nil, func(entry ConsistentEntry) error {
 		present[entry.Key] = true
-		k.tell(f, Put, entry)
+		k.tell(send, Put, entry)
 		return nil
 	})
 	if err != nil {
@@ -144,14 +132,14 @@ func (k knownEntries) list(f *follower[ConsistentEntry], c *Client, prefix strin
 	}
 	sort.Strings(gone)
 	for _, key := range gone {
-		k.tell(f, Deleted, ConsistentEntry{Key: key, Revision: revision})
+		k.tell(send, Deleted, ConsistentEntry{Key: key, Revision: revision})
 	}
-	f.send(Update[ConsistentEntry]{Complete: true})
+	send(Update[ConsistentEntry]{Complete: true})
 	return revision, nil
 }
 
 // tell reports a change, unless the caller has it already.
-func (k knownEntries) tell(f *follower[ConsistentEntry], change ChangeKind, entry ConsistentEntry) {
+func (k knownEntries) tell(send func(Update[ConsistentEntry]), change ChangeKind, entry ConsistentEntry) {
 	switch mark := [2]uint64{entry.Revision, maphash.Bytes(k.seed, entry.Value)}; {
 	case change != Put:
 		if _, isKnown := k.marks[entry.Key]; !isKnown {
@@ -163,7 +151,7 @@ func (k knownEntries) tell(f *follower[ConsistentEntry], change ChangeKind, entr
 	default:
 		k.marks[entry.Key] = mark
 	}
-	f.send(Update[ConsistentEntry]{Change: change, Item: entry})
+	send(Update[ConsistentEntry]{Change: change, Item: entry})
 }
 
 // FollowServices sends the instances that the query selects, and then each change, also if a
@@ -173,28 +161,32 @@ func (k knownEntries) tell(f *follower[ConsistentEntry], change ChangeKind, entr
 // no longer selected counts as deleted. Changes in quick succession can arrive as one. After
 // and Wait are ignored. For failed and the end of the channel, see Follow.
 func (c *Client) FollowServices(ctx context.Context, selected ServiceQuery, failed func(error) bool) <-chan Update[Instance] {
-	selected.After, selected.Wait = 0, followWait
-	if len(c.nodes.bases) > 1 {
-		selected.Wait = shortFollowWait
-	}
+	round, limit := c.poll(followWait, c.timeout)
+	selected.After, selected.Wait = 0, round
 	var known []Instance
-	return follow(ctx, failed, func(f *follower[Instance]) {
-		list, err := c.Services(f.ctx, selected)
+	return follow(ctx, c, followerOf("the service", selected.Name), failed, func(f *follower, send func(Update[Instance])) {
+		request, timeout := selected.call(), limit
+		request.follows = true
+		if selected.After == 0 && c.timeout < limit {
+			timeout = c.timeout
+		}
+		list, err := do[InstanceList](f.ctx, c, request, timeout)
 		if err != nil {
 			f.failures++
 			f.report(err)
 			return
 		}
+		f.served()
 		updates := differences(known, list.Instances)
 		if selected.After == 0 || len(updates) > 0 {
-			updates, f.failures = append(updates, Update[Instance]{Complete: true}), 0
+			updates = append(updates, Update[Instance]{Complete: true})
 		} else {
 			// A node that is stopping answers without waiting.
 			f.failures = 1
 		}
 		known, selected.After = list.Instances, list.Index
 		for _, update := range updates {
-			f.send(update)
+			send(update)
 		}
 	})
 }

@@ -9,18 +9,6 @@ import (
 	"net/url"
 	"strconv"
 	"sync"
-	"time"
-)
-
-// The server sends a comment every 15 s. If nothing has come for this time, the server
-// is gone.
-const silenceMax = 50 * time.Second
-
-// A client that has other nodes asks for a comment every 2 s. A node that agrees sends the
-// header back.
-const (
-	pulse           = "Dui-Pulse"
-	pulseSilenceMax = 6 * time.Second
 )
 
 // WatchFilter selects the events to watch. The zero value selects members, the leader
@@ -158,8 +146,8 @@ type Watch struct {
 	err     error
 }
 
-// Err returns why C was closed. It is nil after Leaving. Call it only after C was
-// closed.
+// Err returns why C was closed. It is nil after Leaving, and ErrClosed after
+// Client.Close. Call it only after C was closed.
 func (w *Watch) Err() error {
 	w.mutex.Lock()
 	defer w.mutex.Unlock()
@@ -172,52 +160,41 @@ func (w *Watch) Err() error {
 // kind are skipped. The watch ends with the context. If you stop reading before, cancel
 // the context.
 func (c *Client) Watch(ctx context.Context, filter WatchFilter, lastEventID string) (*Watch, error) {
+	return c.watch(ctx, filter, lastEventID, false)
+}
+
+func (c *Client) watch(ctx context.Context, filter WatchFilter, lastEventID string, follows bool) (*Watch, error) {
 	request := call{method: http.MethodGet, path: filter.path(), headers: map[string]string{}}
 	if lastEventID != "" {
 		request.headers["Last-Event-ID"] = lastEventID
 	}
-	if len(c.nodes.bases) > 1 {
-		request.headers[pulse] = "true"
-	}
-	tries := tries{nodes: c.nodes}
+	ctx, cancel := c.life.bind(ctx)
+	tries := tries{nodes: c.nodes, follows: follows}
 	for {
 		address := c.nodes.address()
-		watch, err := c.watchOnce(ctx, request, address)
+		open, err := c.openStream(ctx, request, address)
 		if err == nil {
+			events := make(chan Watched)
+			watch := &Watch{C: events, address: address}
+			go func() {
+				defer cancel()
+				watch.read(ctx, c.life, open, events)
+			}()
 			return watch, nil
 		}
 		if !tries.goOn(ctx, address, err, true) {
-			return nil, tries.resultOfRead(ctx, err)
+			defer cancel()
+			return nil, c.life.explain(ctx, tries.resultOfRead(ctx, err))
 		}
+		c.log.debug(err, "turning from %s to another node", address)
 	}
 }
 
-func (c *Client) watchOnce(ctx context.Context, request call, address string) (*Watch, error) {
-	within, cancel := context.WithCancel(ctx)
-	late := time.AfterFunc(c.timeout, cancel)
-	response, err := c.send(within, request, address, c.timeout)
-	if !late.Stop() && ctx.Err() == nil {
-		if err == nil {
-			response.Body.Close()
-		}
-		return nil, &Error{Kind: Timeout, Address: address, Why: c.timeout.String(), err: context.DeadlineExceeded}
-	}
-	if err != nil {
-		cancel()
-		return nil, err
-	}
-	events := make(chan Watched)
-	watch := &Watch{C: events, address: address}
-	go watch.read(ctx, cancel, response, events)
-	return watch, nil
-}
-
-func (w *Watch) read(ctx context.Context, cancel context.CancelFunc, response *http.Response, events chan<- Watched) {
-	err := w.readAll(ctx, cancel, response, events)
-	cancel()
-	response.Body.Close()
+func (w *Watch) read(ctx context.Context, life *lifetime, open *stream, events chan<- Watched) {
+	err := w.readAll(ctx, open, events)
+	open.close()
 	if ctx.Err() != nil {
-		err = ctx.Err()
+		err = life.cause(ctx)
 	}
 	w.mutex.Lock()
 	w.err = err
@@ -225,18 +202,11 @@ func (w *Watch) read(ctx context.Context, cancel context.CancelFunc, response *h
 	close(events)
 }
 
-func (w *Watch) readAll(ctx context.Context, cancel context.CancelFunc, response *http.Response, events chan<- Watched) error {
-	limit := silenceMax
-	if response.Header.Get(pulse) != "" {
-		limit = pulseSilenceMax
-	}
-	silence := time.AfterFunc(limit, cancel)
-	defer silence.Stop()
-	parser := newParser(restarts{response.Body, silence, limit})
+func (w *Watch) readAll(ctx context.Context, open *stream, events chan<- Watched) error {
 	for {
-		message, err := parser.next()
+		message, err := open.next()
 		if err != nil {
-			return &Error{Kind: Broken, Address: w.address, Why: "the stream broke off: " + err.Error(), err: err}
+			return err
 		}
 		watched, known, err := typed(message)
 		if err != nil {
@@ -246,31 +216,15 @@ func (w *Watch) readAll(ctx context.Context, cancel context.CancelFunc, response
 		if !known {
 			continue
 		}
-		// Stop the timer while the reader is busy. Only the silence of the server counts.
-		silence.Stop()
 		select {
 		case events <- watched:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		silence.Reset(limit)
 		if watched.Kind == Leaving {
 			return nil
 		}
 	}
-}
-
-// restarts is a reader that restarts the timer with each read.
-type restarts struct {
-	body  interface{ Read([]byte) (int, error) }
-	timer *time.Timer
-	limit time.Duration
-}
-
-func (r restarts) Read(buffer []byte) (int, error) {
-	n, err := r.body.Read(buffer)
-	r.timer.Reset(r.limit)
-	return n, err
 }
 
 // typed returns the event in a message. It returns false if the kind of the event is
@@ -345,41 +299,17 @@ func typed(m message) (Watched, bool, error) {
 // watches another one, and continues after the last event that it has received. If it
 // reaches the same process again, no event is missing. With another process, it begins
 // with Reset. If no node can be watched, Follow tries again, and waits longer each
-// time. It passes each error to failed, if failed is not nil, and ends if failed
-// returns false. At the end it closes the channel.
+// time.
+//
+// It passes each error to failed, and ends if failed returns false. With MayPass, it goes on in
+// an outage, and ends after an error such as a wrong token. If failed is nil, it always goes on,
+// and warns of such an error; see WithLog. It also ends with Close. At the end it closes the channel.
 func (c *Client) Follow(ctx context.Context, filter WatchFilter, failed func(error) bool) <-chan Watched {
-	events := make(chan Watched)
-	go func() {
-		defer close(events)
-		lastID, failures := "", 0
-		for ctx.Err() == nil {
-			if failures > 0 && sleep(ctx, wait(failures)) != nil {
-				return
-			}
-			watch, err := c.Watch(ctx, filter, lastID)
-			if err != nil {
-				failures++
-				if ctx.Err() == nil && failed != nil && !failed(err) {
-					return
-				}
-				continue
-			}
-			for watched := range watch.C {
-				failures = 0
-				if watched.Kind != Leaving {
-					lastID = watched.ID
-				}
-				select {
-				case events <- watched:
-				case <-ctx.Done():
-				}
-			}
-			if err := watch.Err(); errors.Is(err, context.Canceled) && ctx.Err() != nil {
-				return
-			}
-			c.nodes.turnFrom(watch.address)
-			failures++
-		}
-	}()
-	return events
+	return follow(ctx, c, "the follower of events", failed, func(f *follower, send func(Watched)) {
+		f.watch(filter, func(watched Watched) bool {
+			f.served()
+			send(watched)
+			return true
+		})
+	})
 }

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package dui
+
+func clock() instant { return monotonic() }

@@ -1,0 +1,211 @@
+// Renewal: one request that renews several leases, and what its answer means for each.
+
+package dui
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"sync"
+	"time"
+)
+
+const (
+	// At a node, a larger body queues behind uploads.
+	renewalBytesMax = 16 << 10
+	// A node of an older release renews one lease for each request. It gets this many at a time.
+	singleRenewalsMax = 32
+	// After this time, such a node may have been upgraded.
+	oldNodePeriod = time.Minute
+)
+
+// target is what a keeper knows about one address.
+type target struct {
+	address  string
+	oldUntil instant
+	singles  turns
+}
+
+type renewal struct {
+	keeper *keeper
+	target *target
+	leases []*kept
+	list   leaseList
+	// The longest time to live. A later answer helps no lease.
+	limit time.Duration
+}
+
+// leaseList builds the body of leases:renew and leases:watch.
+type leaseList struct{ items []byte }
+
+const leaseListStart, leaseListEnd = `{"leases":[`, `]}`
+
+// add returns false if the body would exceed bytesMax. The first item always fits.
+func (b *leaseList) add(item json.RawMessage, bytesMax int) bool {
+	if len(b.items) > 0 {
+		if len(leaseListStart)+len(b.items)+1+len(item)+len(leaseListEnd) > bytesMax {
+			return false
+		}
+		b.items = append(b.items, ',')
+	}
+	b.items = append(b.items, item...)
+	return true
+}
+
+func (b *leaseList) call(path string) call {
+	body := append(append([]byte(leaseListStart), b.items...), leaseListEnd...)
+	return call{method: http.MethodPost, path: path, contentType: "application/json", body: body}
+}
+
+// leaseFailure is what a node says about one lease of a list.
+type leaseFailure struct {
+	ID   string `json:"id"`
+	Code Code   `json:"code"`
+}
+
+func (f leaseFailure) problem() *Problem {
+	switch f.Code {
+	case CodeUnknownLease:
+		return &Problem{Status: http.StatusNotFound, Code: f.Code, Detail: "the lease has expired, or was revoked"}
+	case CodeLockLost:
+		return &Problem{Status: http.StatusPreconditionFailed, Code: f.Code, Detail: "the key of the lock was deleted"}
+	}
+	return &Problem{Status: http.StatusForbidden, Code: f.Code, Detail: fmt.Sprintf("the node refuses to renew the lease (%s)", f.Code)}
+}
+
+// isGone returns whether a node says that a lease, or the key of its lock, no longer exists.
+func isGone(err error) bool { return CodeOf(err) == CodeUnknownLease || CodeOf(err) == CodeLockLost }
+
+// isOldNode returns whether the node lacks the route.
+func isOldNode(err error) bool {
+	return CodeOf(err) == CodeUnknownPath || CodeOf(err) == CodeWrongMethod
+}
+
+// renew sends these leases to the present node. The caller holds the mutex.
+func (k *keeper) renew(leases []*kept, now instant) {
+	address := k.client.Address()
+	if k.targets[address] == nil {
+		k.targets[address] = &target{address: address, singles: make(turns, singleRenewalsMax)}
+	}
+	target := k.targets[address]
+	for len(leases) > 0 {
+		r := &renewal{keeper: k, target: target}
+		for ; len(leases) > 0 && r.list.add(leases[0].wire, renewalBytesMax); leases = leases[1:] {
+			l := leases[0]
+			l.open, l.due = r, now.add(l.TTL/silenceShare)
+			if r.leases = append(r.leases, l); l.TTL > r.limit {
+				r.limit = l.TTL
+			}
+		}
+		go r.send(now < target.oldUntil)
+	}
+}
+
+func (r *renewal) send(isOld bool) {
+	if isOld || !r.sendTogether() {
+		r.sendSingly()
+	}
+}
+
+// sendTogether returns false if the node is too old for that.
+func (r *renewal) sendTogether() bool {
+	c, request, sent := r.keeper.client, r.list.call("/v1/leases:renew"), clock()
+	request.renews = true
+	answer, err := once[struct {
+		Failed []leaseFailure `json:"failed"`
+	}](r.keeper.ctx, c, request, r.target.address, r.limit)
+	if isOldNode(err) {
+		c.life.mutex.Lock()
+		defer c.life.mutex.Unlock()
+		r.target.oldUntil = clock().add(oldNodePeriod)
+		return false
+	}
+	failed := map[string]error{}
+	for _, it := range answer.Failed {
+		failed[it.ID] = it.problem()
+	}
+	c.life.mutex.Lock()
+	for _, l := range r.leases {
+		if err != nil {
+			r.handleRefusal(l, sent, err)
+		} else {
+			r.handleAnswer(l, sent, failed[l.ID])
+		}
+	}
+	c.life.mutex.Unlock()
+	r.report(err)
+	return true
+}
+
+func (r *renewal) sendSingly() {
+	c := r.keeper.client
+	ctx, cancel := context.WithTimeout(r.keeper.ctx, r.limit)
+	defer cancel()
+	var open sync.WaitGroup
+	defer open.Wait()
+	for _, l := range r.leases {
+		if !r.target.singles.take(ctx) {
+			return
+		}
+		open.Add(1)
+		go func(l *kept) {
+			defer open.Done()
+			err := r.sendOne(ctx, c, l)
+			r.target.singles.giveBack()
+			r.report(err)
+		}(l)
+	}
+}
+
+func (r *renewal) sendOne(ctx context.Context, c *Client, l *kept) error {
+	c.life.mutex.Lock()
+	// While this renewal waited for its turn, a later one may have taken over the lease.
+	isWanted := l.err == nil && l.open == r
+	c.life.mutex.Unlock()
+	if !isWanted {
+		return nil
+	}
+	sent := clock()
+	_, err := once[Lease](ctx, c, renewalOf(l.ID), r.target.address, l.TTL)
+	c.life.mutex.Lock()
+	defer c.life.mutex.Unlock()
+	r.handleAnswer(l, sent, err)
+	return err
+}
+
+func (r *renewal) report(err error) {
+	if err != nil && r.keeper.ctx.Err() == nil {
+		r.leases[0].client.log.debug(err, "a renewal at %s has failed", r.target.address)
+	}
+}
+
+// handleAnswer takes the result for one lease. The caller holds the mutex.
+func (r *renewal) handleAnswer(l *kept, sent instant, err error) {
+	switch {
+	case isGone(err):
+		l.lose(err)
+	case err != nil:
+		r.handleRefusal(l, sent, err)
+	default:
+		l.extend(sent)
+		if l.open == r {
+			l.open, l.refusals, l.due = nil, 0, sent.add(l.TTL/renewalShare)
+			r.keeper.wakeBy(l.due)
+		}
+	}
+}
+
+// handleRefusal asks the next node at once, and pauses when all have refused.
+func (r *renewal) handleRefusal(l *kept, sent instant, err error) {
+	if l.err != nil || l.open != r {
+		return
+	}
+	nodes := r.keeper.client.nodes
+	nodes.turnFrom(r.target.address)
+	l.open, l.failure, l.due = nil, err, sent
+	if l.refusals = (l.refusals + 1) % len(nodes.bases); l.refusals == 0 {
+		l.due = sent.add(l.TTL / refusedShare)
+	}
+	r.keeper.wakeBy(l.due)
+}
