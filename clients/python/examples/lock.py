@@ -2,20 +2,19 @@
 
     python examples/lock.py 127.0.0.1:7777 nightly ./report.sh
 
-If another client may have the lock, the program kills the command. The command gets the fencing
-token in the variable DUI_TOKEN_REVISION. For a cluster of `dui init`, give an https:// address, and
-set DUI_TOKEN and DUI_CA_FILE.
+If the lock is ending, the program asks the command to stop. If another client may have the lock,
+the program kills the command. The command gets the fencing token in the variable DUI_TOKEN_REVISION.
+For a cluster of `dui init`, give an https:// address, and set DUI_TOKEN and DUI_CA_FILE.
 """
 
 import os
 import signal
 import subprocess
 import sys
-import time
 
 import dui
 
-# How often the program checks whether it still has the lock.
+# How often the program checks whether the command has ended.
 PAUSE_S = 0.02
 
 
@@ -25,8 +24,11 @@ def main(address: str, name: str, *command: str) -> int:
         environment = {**os.environ, "DUI_TOKEN_REVISION": str(lock.token)}
         process = subprocess.Popen(command, env=environment)
         try:
-            while process.poll() is None and lock.is_certain:
-                time.sleep(PAUSE_S)
+            while process.poll() is None and not lock.ending(PAUSE_S):
+                pass
+            process.terminate()
+            while process.poll() is None and not lock.lost(PAUSE_S):
+                pass
         finally:
             # If this program is stopped, it ends the command before it releases the lock.
             process.kill()

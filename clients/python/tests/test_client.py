@@ -20,6 +20,7 @@ from impostor import Impostor
 
 import dui
 from dui import exchange, nodes, sse
+from dui.waiting import now
 
 REPO = pathlib.Path(__file__).parents[3]
 EVENT = b'{"timestamp":1,"at":"2026-11-25T00:00:00Z","origin":"o","name":"n","payload":""}'
@@ -57,15 +58,14 @@ def test_a_token_is_sent_and_one_that_cannot_be_is_refused(connect):
 def test_a_forked_process_uses_neither_the_ids_nor_the_connections_of_its_parent(monkeypatch):
     with Impostor(body=b'{"key":"a","revision":1}') as node, dui.Client(node.address) as client:
         client.put_consistent("a", "1")
-        connections = client._http._http
+        process = client._exchange.process
         # For the client, this is the same as a fork.
         monkeypatch.setattr(os, "getpid", lambda: 0)
         client.put_consistent("a", "2")
+        assert client._exchange.process is not process
         monkeypatch.undo()
         series = {headers["dui-request-id"].split("-")[0] for _, _, _, headers in node.requests}
         assert len(series) == 2
-        assert client._http._http is not connections
-        connections.close()
 
 
 def test_a_lock_that_was_released_leaves_no_thread():
@@ -86,9 +86,9 @@ def test_a_client_gets_its_lock_if_the_lease_has_outlived_the_silence_of_all_nod
                 time.sleep(2 * ttl_s)
                 answered.set()
             return b'{"name":"a","key":"a/1","token":7,"lease":"1"}'
-        if method == "PUT" and not answered.is_set():
+        if path.endswith(":renew") and not answered.is_set():
             return b""
-        return b'{"id":"1","ttl_ms":%d}' % (1_000 * ttl_s)
+        return b'{"id":"1","ttl_ms":%d,"failed":[]}' % (1_000 * ttl_s)
 
     with Impostor(body=answer) as node, dui.Client(node.address) as client:
         with client.lock("a") as lock:
@@ -148,8 +148,7 @@ def test_a_change_that_may_be_done_is_not_repeated_after_a_long_pause(connect, m
         client = connect(first.address, second.address)
         while not client.address.endswith(first.address):
             client = connect(first.address, second.address)
-        times = iter([0, 3_600])
-        monkeypatch.setattr(exchange, "now", lambda: next(times))
+        monkeypatch.setattr(exchange, "now", lambda: now() + 3_600 * len(first.requests))
         with pytest.raises(dui.Problem):
             client.put_consistent("a", "1")
         assert not second.requests

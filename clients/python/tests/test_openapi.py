@@ -29,6 +29,10 @@ LEFT_OUT = {
     "releaseLock": "each lock has a lease of its own, which `release` revokes",
     "resignFromElection": "each candidate has a lease of its own, which `resign` revokes",
 }
+# A client calls these by itself, for the locks and leases that it keeps.
+OWN_CALLS = {"renewLeases", "watchLeases"}
+# The command needs these, so the Rust client has hidden methods for them.
+HIDDEN = {("Rust", "getLock")}
 # A method has the name of its operation, with or without `get` or `list`, except for these.
 METHODS = {
     "acquireLock": "lock", "askMembers": "query", "campaignInElection": "campaign", "compactConsistent": "compact",
@@ -71,15 +75,18 @@ def test_each_operation_has_a_method_or_a_reason(start: Any, language: str) -> N
     files, declaration = CLIENTS[language]
     text = source(files)
     methods = {plain(name) for name in re.findall(declaration, text)}
-    wrong = [f"{name} is listed here, but the node lacks it" for name in [*METHODS, *LEFT_OUT] if name not in paths]
+    listed = [*METHODS, *LEFT_OUT, *OWN_CALLS]
+    wrong = [f"{name} is listed here, but the node lacks it" for name in listed if name not in paths]
     for name, path in paths.items():
         names = [METHODS[name]] if name in METHODS else [name, re.sub("^(get|list)", "", name)]
-        has_method = any(plain(it) in methods for it in names)
+        has_method = name in OWN_CALLS or any(plain(it) in methods for it in names)
         # Helpers put some paths together from their parts.
         has_path = all(re.search(re.escape(part.rstrip("/")) + '(/?"|/{})', text) for part in path.split("{}"))
         if name not in LEFT_OUT:
             if not (has_method and has_path):
                 wrong.append(f"{name} ({path}) has no method: add one, or a reason to LEFT_OUT")
+        elif (language, name) in HIDDEN:
+            continue
         elif name in METHODS or (has_method if path == "/" else f'"{path}"' in text):
             wrong.append(f"{name} ({path}) has a method: take it out of LEFT_OUT")
     assert not wrong, "\n".join(wrong)

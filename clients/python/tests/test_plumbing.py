@@ -371,7 +371,7 @@ def test_all_work_goes_on_with_another_token(kind: Any, protected: Any, from_env
         result = asyncio.ensure_future(asyncio.to_thread(admin.query, "q"))
         await begin(answerer.answer_query, (await query).id, "")
         assert (await result).answers
-        await asyncio.to_thread(eventually, "the lock is renewed", lambda: held._kept._ends > revoked + 4)
+        await asyncio.to_thread(eventually, "the lock is renewed", lambda: held._kept.ends > revoked + 4)
         await asyncio.to_thread(eventually, "the instance is back", lambda: admin.services("web").instances)
         assert held.is_certain and not waiter.done()
         await begin(held.release)

@@ -69,3 +69,12 @@ def test_with_a_ca_only_loopback_is_plain_by_default(connect: Any, self_signed: 
         "localhost:1": "http://127.0.0.1:1", "127.0.0.2:1": "http://127.0.0.2:1", "[::1]:1": "http://[::1]:1",
     }.items():  # fmt: skip
         assert connect(given, ca_file=ca_file).address == base
+
+
+def test_a_client_certificate_is_used_on_loopback_too_or_the_address_is_refused(connect: Any, self_signed: Any) -> None:
+    files = self_signed()
+    options = {"ca_file": str(files / "ca.pem"), "certificate_files": (files / "client.pem", files / "client.key")}
+    for given in "localhost:1", "127.0.0.1:1", "[::1]:1":
+        assert connect(given, **options).address == f"https://{given}"
+    with pytest.raises(dui.BadAddress, match="certificate would not be used"):
+        connect("http://127.0.0.1:1", **options)

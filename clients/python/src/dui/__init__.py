@@ -16,6 +16,9 @@ out, the client repeats it only if it is idempotent. All requests are, except `p
 `abandon_bootstrap` and the `recover_…` methods. Writes of consistent entries have an id, so the
 managers do each of them only once.
 
+A lock gives two signals: `ending` asks its holder to stop the work, and `lost` says that another
+client may have it. The client reports losses, outages and retries to the logger `dui`.
+
 The Rust client and the Go client have the same names and behaviour. docs/api.md compares
 them, and has the same requests for curl.
 """

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Mapping
 from typing import TypeVar
 
 from .errors import Problem
 from .exchange import Body, Call, Exchange
 from .paths import with_query
+from .waiting import Runtime
 
 T = TypeVar("T")
 
@@ -17,12 +18,14 @@ OPERATE_S_MAX = 20.0
 # The node itself limits the time for a write, for a query, and for its wait for a leader. The
 # client waits for this much longer, because of the network.
 MARGIN_S = 4.0
+NO_HEADERS: Mapping[str, str] = {}
 
 
 class Asking:
     """The base of each group of methods."""
 
     _timeout: float
+    _runtime: Runtime
     _exchange: Exchange
 
     async def _get(self, kind: type[T], path: str, **parameters: object) -> T:
@@ -41,6 +44,12 @@ class Asking:
     async def _read_agreed(self, kind: type[T], path: str) -> T:
         """Sends a read that needs the leader."""
         return await self._ask(kind, Call("GET", path, self._agreed_s_max, True))
+
+    async def _write_once(
+        self, kind: type[T], method: str, path: str, body: bytes = b"", headers: Mapping[str, str] = NO_HEADERS
+    ) -> T:
+        """Sends a write. Even if it is sent several times, the managers do it only once."""
+        return await self._ask(kind, Call(method, path, self._agreed_s_max, True, body, headers, has_id=True))
 
     @property
     def _agreed_s_max(self) -> float:
@@ -62,3 +71,8 @@ async def unless_unknown(answer: Awaitable[T]) -> T | None:
         if problem.code == "unknown_key":
             return None
         raise
+
+
+def octets(value: bytes | str) -> bytes:
+    """Converts text to UTF-8."""
+    return value.encode() if isinstance(value, str) else value

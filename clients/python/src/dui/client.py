@@ -6,41 +6,40 @@ import json
 import os
 from collections import deque
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Literal, Optional, TypeVar, Union
-
-import httpx
+from functools import partial
+from typing import TYPE_CHECKING, Literal, Optional, Union
 
 from . import environment, tls
 from .access import Access
-from .asking import MARGIN_S, OPERATE_S_MAX, unless_unknown
+from .asking import MARGIN_S, OPERATE_S_MAX, octets, unless_unknown
 from .browsing import Browsing
 from .errors import BadAddress, BadCertificate, BadEnvironment, BadToken, Problem
-from .exchange import REQUEST_ID, Body, Call, Exchange
-from .held_instance import HeldInstance, held
-from .keeping import Keeping, KeptInstance, KeptLease
-from .lock import Leadership, Lock, Observe, grant, take
+from .exchange import JSON, Body, Call, Exchange
+from .held_instance import HeldInstance, hold
+from .keeper import Keeper
+from .keeping import KeptInstance
+from .lock import Lock
+from .locking import Locking
 from .monitoring import Monitoring
 from .nodes import Nodes
 from .paths import duration, escape, path_of, with_query, write_options
+from .process import PerProcess
 from .registration import Registration
-from .request_id import RequestIds
 from .types import (
     AskedQuery, BatchResult, BatchResults, CheckStatus, ClusterStatus, Compare, ConsistentEntry, ConsistentList,
-    ConsistentWritten, Diagnosis, Discovery, ElectionList, Entry, EventList, GivenUp, Instance, InstanceList, KeyList,
-    Leader, Lease, LeaseList, LeaveOutcome, LockList, LockQueue, Manager, ManagerList, Member, MemberList, MemberState,
-    NextQuery, NodeStatus, Operation, Page, QueryResult, Recovered, RecoveredCluster, Rights, SelfInfo, SharedChoice,
-    TxnOperation, TxnResult, UserEvent, ViewList, Why, Written,
+    ConsistentWritten, Diagnosis, Discovery, Entry, EventList, GivenUp, Instance, InstanceList, KeyList, Leader,
+    LeaveOutcome, Manager, ManagerList, Member, MemberList, MemberState, NextQuery, NodeStatus, Operation, Page,
+    QueryResult, Recovered, RecoveredCluster, Rights, SelfInfo, SharedChoice, TxnOperation, TxnResult, UserEvent,
+    ViewList, Why, Written,
 )  # fmt: skip
-from .updates import ConsistentEntries, ConsistentFollow, ServicesFollow
-from .waiting import Blocking, Http, Stream, Suspending, both, finish
+from .updates import ConsistentEntries, ConsistentFollow, RevisionsFollow, ServicesFollow, services_path
+from .waiting import Blocking, Runtime, Stream, Suspending, both, finish
 from .watch import Follow, Watch, watch
 
 __all__ = ["AsyncClient", "Client", "Entries", "TIMEOUT_S"]
 
 if TYPE_CHECKING:
     from typing_extensions import Self
-
-T = TypeVar("T")
 
 TIMEOUT_S = 5.0
 """The longest wait for an answer, if a client has no other `timeout`."""
@@ -51,11 +50,10 @@ LEAVE_S_MAX = 120.0
 # look up names or examine other clusters, too.
 DOCTOR_S_MAX = 60.0
 OCTETS = {"content-type": "application/octet-stream"}
-NO_HEADERS: Mapping[str, str] = {}
 CONSISTENT = "/v1/consistent"
 
 
-class Api(Access, Browsing, Monitoring):
+class Api(Access, Browsing, Locking, Monitoring):
     """The requests of both clients.
 
     A member can be given by its id, its name, or the first digits of its id. At least 4 digits
@@ -63,7 +61,7 @@ class Api(Access, Browsing, Monitoring):
     `Error`. It is a `Problem` if the node has refused the request, and a `NoAnswer` otherwise.
     """
 
-    _kind: type[Http]
+    _kind: type[Runtime]
 
     def __init__(
         self,
@@ -81,23 +79,19 @@ class Api(Access, Browsing, Monitoring):
         `ca_file`, the client accepts a node at an `https://` address only if one of the
         authorities in this PEM file has signed its certificate. `certificate_files` are a
         certificate and its key, for nodes that accept a certificate instead of a token.
-        With `ca_file`, an address without a scheme uses TLS, unless it is on loopback.
+        With `ca_file`, an address without a scheme uses TLS, unless it is on loopback. With
+        `certificate_files`, it always does, and an `http://` address is a `BadAddress`.
         """
-        nodes = Nodes(addresses, has_ca=ca_file is not None)
+        nodes = Nodes(addresses, has_ca=ca_file is not None, has_certificate=bool(certificate_files))
         if token is not None:
             token = token.strip()
             if not environment.is_token(token):
                 raise BadToken
         self._timeout = timeout
-        self._http = self._kind(
-            verify=tls.context(ca_file, certificate_files, needed=nodes.have_tls),
-            # Do not use the proxy of the environment, because it might not reach the nodes.
-            trust_env=False,
-            limits=httpx.Limits(max_connections=None, max_keepalive_connections=64, keepalive_expiry=20),
-        )
-        self._exchange = Exchange(self._http, nodes, token)
-        self._request_ids = RequestIds()
-        self._held: set[HeldInstance | Keeping] = set()
+        self._runtime = self._kind()
+        context = tls.context(ca_file, certificate_files, needed=nodes.have_tls)
+        self._exchange = Exchange(self._runtime, nodes, token, context)
+        self._keeper = PerProcess(partial(Keeper, self._exchange, self._agreed_s_max))
 
     @classmethod
     def from_env(cls, *, timeout: float = TIMEOUT_S) -> Self:
@@ -270,7 +264,8 @@ class Api(Access, Browsing, Monitoring):
         """
         tag = ",".join(f"{key}={value}" for key, value in tags.items()) if tags else None
         path = with_query(f"/v1/queries/{escape(name)}", tag=tag, timeout=duration(timeout))
-        return await self._ask(QueryResult, Call("POST", path, timeout + MARGIN_S, False, octets(payload), OCTETS))
+        call = Call("POST", path, timeout + MARGIN_S, False, octets(payload), OCTETS, waits=True)
+        return await self._ask(QueryResult, call)
 
     @both
     async def next_query(self, name: str, wait: float) -> Optional[AskedQuery]:
@@ -281,7 +276,7 @@ class Api(Access, Browsing, Monitoring):
         a single node, because the program answers for the node that it asks.
         """
         path = with_query(f"/v1/queries/{escape(name)}/next", timeout=duration(wait))
-        return (await self._ask(NextQuery, Call("POST", path, wait + MARGIN_S, False))).query
+        return (await self._ask(NextQuery, Call("POST", path, wait + MARGIN_S, False, waits=True))).query
 
     @both
     async def answer_query(self, id: str, payload: Union[bytes, str]) -> None:
@@ -326,14 +321,20 @@ class Api(Access, Browsing, Monitoring):
         shared: Optional[str] = None,
         consistent: Optional[str] = None,
         revision: Optional[int] = None,
+        retry: bool = False,
     ) -> Follow:
         """The same events as in `watch`. If the watched node is gone, another one is watched.
 
         The watch begins when the first item is read. It continues after the last event that it
         has received. If it reaches the same process again, no event is missing. With another
         process, it begins with `Reset`.
+
+        If no node can be watched, the loop raises the error. With `retry`, it raises only errors
+        that cannot pass. It logs the others and tries again, and the follower's `error` has the
+        latest one until a node serves it again.
         """
-        return Follow(self._exchange, self._watching(members, leader, events, shared, consistent, revision))
+        call = self._watching(members, leader, events, shared, consistent, revision)
+        return Follow(self._exchange, call, "events", retry)
 
     @both
     async def entry(self, key: str) -> Optional[Entry]:
@@ -363,7 +364,8 @@ class Api(Access, Browsing, Monitoring):
         """
         path = with_query(path_of(key), **write_options(ack, timeout), ttl=duration(ttl))
         headers = {"content-type": content_type} if content_type else {}
-        return await self._ask(Written, Call("PUT", path, self._write_s_max(timeout), True, octets(value), headers))
+        call = Call("PUT", path, self._write_s_max(timeout), True, octets(value), headers, waits=ack != 1)
+        return await self._ask(Written, call)
 
     @both
     async def delete(
@@ -371,7 +373,8 @@ class Api(Access, Browsing, Monitoring):
     ) -> Optional[Written]:
         """Deletes a key. Returns None if the key had no value. See `put` for the options."""
         path = with_query(path_of(key), **write_options(ack, timeout))
-        return await unless_unknown(self._ask(Written, Call("DELETE", path, self._write_s_max(timeout), True)))
+        call = Call("DELETE", path, self._write_s_max(timeout), True, waits=ack != 1)
+        return await unless_unknown(self._ask(Written, call))
 
     @both
     async def page(self, prefix: str = "", *, limit: Optional[int] = None, cursor: Optional[str] = None) -> Page:
@@ -400,8 +403,7 @@ class Api(Access, Browsing, Monitoring):
         """
         body = json.dumps({"operations": [operation.json for operation in operations]}).encode()
         path = with_query("/v1/batch", **write_options(ack, timeout))
-        headers = {"content-type": "application/json"}
-        call = Call("POST", path, self._write_s_max(timeout), True, body, headers)
+        call = Call("POST", path, self._write_s_max(timeout), True, body, JSON, waits=ack != 1)
         return (await self._ask(BatchResults, call)).results
 
     @both
@@ -486,14 +488,24 @@ class Api(Access, Browsing, Monitoring):
         """All consistent entries whose keys begin with `prefix`, at one revision, fetched one page at a time."""
         return ConsistentEntries(self, prefix, stale, revision)
 
-    def follow_consistent(self, prefix: str = "") -> ConsistentFollow:
+    def follow_consistent(self, prefix: str = "", *, retry: bool = False) -> ConsistentFollow:
         """The consistent entries whose keys begin with `prefix`, then `Complete`, and then each change.
 
         Each change comes once and in order, as `Put` or `Deleted`, also if a node is lost. If changes
         are no longer kept, as after a compaction or a restore, you get the differences from the new
-        state, and `Complete` again. A deleted entry has only its key and a revision.
+        state, and `Complete` again. A deleted entry has only its key and a revision. See `follow`
+        for `retry`.
         """
-        return ConsistentFollow(self, prefix)
+        return ConsistentFollow(self, prefix, retry)
+
+    def follow_revisions(self, prefix: str = "") -> RevisionsFollow:
+        """The updates of `follow_consistent` in lists, without `Complete`.
+
+        If you apply a whole list in its order, you have a state that the store has had. The first
+        list has the present entries, and can be empty. Then there is one list for each revision,
+        and after a gap one with all differences. It always retries, as `follow` with `retry`.
+        """
+        return RevisionsFollow(self, prefix)
 
     @both
     async def txn(
@@ -513,8 +525,7 @@ class Api(Access, Browsing, Monitoring):
             "success": [operation.json for operation in success],
             "failure": [operation.json for operation in failure],
         }
-        headers = {"content-type": "application/json"}
-        return await self._write_once(TxnResult, "POST", f"{CONSISTENT}:txn", json.dumps(body).encode(), headers)
+        return await self._write_once(TxnResult, "POST", f"{CONSISTENT}:txn", json.dumps(body).encode(), JSON)
 
     @both
     async def compact(self, revision: int) -> None:
@@ -523,87 +534,6 @@ class Api(Access, Browsing, Monitoring):
         Nodes also do this by themselves.
         """
         await self._write_once(dict, "POST", with_query(f"{CONSISTENT}:compact", rev=revision))
-
-    @both
-    async def grant_lease(self, ttl: float) -> Lease:
-        """Creates a lease.
-
-        `ttl` is its time to live after each renewal: whole seconds, and at least 2.
-        """
-        return await self._write_once(Lease, "POST", with_query("/v1/leases", ttl=duration(ttl)))
-
-    @both
-    async def keep_lease(self, ttl: float) -> KeptLease:
-        """As `grant_lease`, but renews the lease. Use the result with `with` or `async with`."""
-        return KeptLease(self, await grant(self, ttl))
-
-    @both
-    async def keep_alive(self, lease: str) -> Lease:
-        """Renews a lease. Its time to live begins again."""
-        return await self._ask(Lease, Call("PUT", f"/v1/leases/{escape(lease)}", self._agreed_s_max, True))
-
-    @both
-    async def revoke_lease(self, lease: str) -> None:
-        """Ends a lease, and deletes its entries."""
-        await self._write_once(dict, "DELETE", f"/v1/leases/{escape(lease)}")
-
-    @both
-    async def leases(self) -> list[str]:
-        """The ids of all leases. The lease that ends first comes first."""
-        return (await self._read_agreed(LeaseList, "/v1/leases")).leases
-
-    @both
-    async def lock(
-        self, name: str, *, ttl: float = 10.0, wait: Optional[float] = None, who: str = "", slots: int = 1
-    ) -> Lock:
-        """Waits until this client has the lock.
-
-        Clients get a lock in the order in which they asked for it. Use the result with `with`
-        or `async with`. If the client vanishes, another one gets the lock after `ttl` seconds,
-        which is at least 2. `wait` is the longest wait. When it is over, the error is a
-        `Problem` with the code `lock_held`. `who` is a text that identifies the client for
-        people. `slots` is the number of clients that can have the lock at the same time. All
-        clients must use the same number.
-
-        If `etcdctl` or a client of etcd has a lock with the same name, this client waits, too.
-        """
-        return await self._lock(name, ttl, wait, who, slots)
-
-    @both
-    async def try_lock(self, name: str, *, ttl: float = 10.0, who: str = "", slots: int = 1) -> Optional[Lock]:
-        """Takes the lock if it is free. None: another client has it. See `lock` for the options."""
-        try:
-            return await self._lock(name, ttl, 0, who, slots)
-        except Problem as problem:
-            if problem.code == "lock_held":
-                return None
-            raise
-
-    @both
-    async def campaign(
-        self, name: str, value: Union[bytes, str], *, ttl: float = 10.0, wait: Optional[float] = None
-    ) -> Leadership:
-        """Waits until this client leads the election, and then announces a value to all others.
-
-        The value can be an address, for example. It must not be empty. See `lock` for the
-        options.
-        """
-        path = f"/v1/elections/{escape(name)}/campaign"
-        return Leadership(self, *await take(self, path, octets(value), ttl, wait))
-
-    def observe(self, name: str) -> Observe:
-        """Follows the leaders of an election."""
-        return Observe(self, name)
-
-    @both
-    async def locks(self) -> list[LockQueue]:
-        """All locks, each with its holders and the clients that wait for it."""
-        return (await self._read_agreed(LockList, "/v1/locks")).locks
-
-    @both
-    async def elections(self) -> list[LockQueue]:
-        """The elections, with their leaders and the other candidates."""
-        return (await self._read_agreed(ElectionList, "/v1/elections")).elections
 
     @both
     async def services(
@@ -621,18 +551,21 @@ class Api(Access, Browsing, Monitoring):
         `index` of an earlier answer to the same query. With it, the node waits until its answer
         differs. If `wait` (at most 600 s) is over first, the answer has the same `index`.
         """
-        return await self._services(name, tag, healthy, after, wait)
+        path, timeout = services_path(name, tag, healthy), self._timeout
+        if after is not None:
+            path, timeout = with_query(path, index=after, wait=duration(wait)), timeout + wait
+        return await self._ask(InstanceList, Call("GET", path, timeout, True, waits=after is not None))
 
     def follow_services(
-        self, name: Optional[str] = None, *, tag: Optional[str] = None, healthy: bool = False
+        self, name: Optional[str] = None, *, tag: Optional[str] = None, healthy: bool = False, retry: bool = False
     ) -> ServicesFollow:
         """The instances that `services` selects, and then each change, also if a node is lost.
 
         The items are `Put` and `Deleted`. `Complete` follows the present state, and each group of
         changes. `node_id` and `id` together identify an instance. One that is no longer selected
-        counts as deleted. Changes in quick succession can arrive as one.
+        counts as deleted. Changes in quick succession can arrive as one. See `follow` for `retry`.
         """
-        return ServicesFollow(self, name, tag, healthy)
+        return ServicesFollow(self, name, tag, healthy, retry)
 
     @both
     async def register(self, registration: Registration) -> Instance:
@@ -641,7 +574,9 @@ class Api(Access, Browsing, Monitoring):
         An instance belongs to one node. So if the client has several addresses, it sends
         nothing, and raises `BadAddress`. The same is true for the six methods below.
         """
-        return await self._ask(Instance, self._registering("/v1/services", registration))
+        self._exchange.nodes.require_one()
+        body = json.dumps(registration.json).encode()
+        return await self._ask(Instance, Call("POST", "/v1/services", self._timeout, False, body, JSON))
 
     @both
     async def hold(self, registration: Registration) -> HeldInstance:
@@ -649,7 +584,7 @@ class Api(Access, Browsing, Monitoring):
 
         Use the result with `with` or `async with`.
         """
-        return await self._hold(registration)
+        return await hold(self, registration)
 
     @both
     async def keep_instance(self, registration: Registration) -> KeptInstance:
@@ -657,7 +592,7 @@ class Api(Access, Browsing, Monitoring):
 
         It raises an error if the first registration fails. After that, the client never gives up.
         """
-        return KeptInstance(self, registration, await self._hold(registration))
+        return KeptInstance(self, registration, await hold(self, registration))
 
     @both
     async def deregister(self, id: str) -> Instance:
@@ -761,49 +696,10 @@ class Api(Access, Browsing, Monitoring):
         """
         await self._get(dict, {"live": "/healthz", "started": "/startupz", "ready": "/readyz"}[probe])
 
-    async def _lock(self, name: str, ttl: float, wait: Optional[float], who: str, slots: int) -> Lock:
-        path = with_query(f"/v1/locks/{escape(name)}/acquire", slots=None if slots == 1 else slots)
-        return Lock(self, *await take(self, path, who.encode(), ttl, wait))
-
-    async def _services(
-        self, name: Optional[str], tag: Optional[str], healthy: bool, after: Optional[int], wait: float
-    ) -> InstanceList:
-        path = f"/v1/services/{escape(name)}" if name else "/v1/services"
-        path = with_query(path, tag=tag, healthy="true" if healthy else None)
-        timeout = self._timeout
-        if after is not None:
-            path, timeout = with_query(path, index=after, wait=duration(wait)), timeout + wait
-        return await self._ask(InstanceList, Call("GET", path, timeout, True))
-
-    async def _hold(self, registration: Registration) -> HeldInstance:
-        call = self._registering("/v1/services:hold", registration)
-        return await self._exchange.ask(call, lambda body: held(self, body))
-
-    def _registering(self, path: str, registration: Registration) -> Call:
-        self._exchange.nodes.require_one()
-        body = json.dumps(registration.json).encode()
-        return Call("POST", path, self._timeout, False, body, {"content-type": "application/json"})
-
     async def _change_instance(self, method: str, id: str, rest: str = "", **parameters: object) -> Instance:
         self._exchange.nodes.require_one()
         path = with_query(f"/v1/instances/{escape(id)}{rest}", **parameters)
         return await self._ask(Instance, Call(method, path, self._timeout, False))
-
-    async def _end(self) -> None:
-        for each in self._held.copy():
-            await each.aclose()
-        await self._http.end()
-
-    async def _write_once(
-        self, kind: type[T], method: str, path: str, body: bytes = b"", headers: Mapping[str, str] = NO_HEADERS
-    ) -> T:
-        """Sends a write. Even if it is sent several times, the managers do it only once."""
-        request_id = self._request_ids.take()
-        try:
-            headers = {**headers, REQUEST_ID: str(request_id)}
-            return await self._ask(kind, Call(method, path, self._agreed_s_max, True, body, headers))
-        finally:
-            self._request_ids.give_back(request_id)
 
     async def _page(self, prefix: str, limit: Optional[int], cursor: Optional[str]) -> Page:
         return await self._get(Page, "/v1/shared", prefix=prefix or None, limit=limit, cursor=cursor)
@@ -836,14 +732,19 @@ class Api(Access, Browsing, Monitoring):
 class Client(Api):
     """A client of one node, or of several nodes that can replace one another.
 
-    Several threads can use it at the same time. `close` or `with` closes its connections.
+    Several threads can use it at the same time. So can a forked child: it gets its own connections,
+    and ends nothing of its parent's. `close` or `with` ends the client.
     """
 
     _kind = Blocking
 
     def close(self) -> None:
-        """Closes all connections."""
-        finish(self._end())
+        """Releases the client's locks and leases, ends its instances, and closes its connections.
+
+        Followers end without an error. Waits and other calls raise `Closed`, now and later. If
+        no node answers, this takes at most `timeout` and 4 s.
+        """
+        finish(self._keeper.get().close())
 
     def __enter__(self) -> Self:
         return self
@@ -855,14 +756,14 @@ class Client(Api):
 class AsyncClient(Api):
     """The same as `Client`, for asyncio. Its methods have to be awaited.
 
-    `aclose` or `async with` closes its connections.
+    `aclose` or `async with` ends the client.
     """
 
     _kind = Suspending
 
     async def aclose(self) -> None:
-        """Closes all connections."""
-        await self._end()
+        """See `Client.close`."""
+        await self._keeper.get().close()
 
     async def __aenter__(self) -> Self:
         return self
@@ -905,8 +806,3 @@ def conditions(if_revision: Optional[int], if_absent: bool) -> dict[str, str]:
 def guard(lock: Optional[Lock]) -> dict[str, object]:
     """The parameters of a write that depends on a lock."""
     return {"lock": lock.key, "token": lock.token} if lock else {}
-
-
-def octets(value: Union[bytes, str]) -> bytes:
-    """Converts text to UTF-8."""
-    return value.encode() if isinstance(value, str) else value

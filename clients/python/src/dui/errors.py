@@ -6,8 +6,8 @@ from dataclasses import astuple, dataclass, field
 from typing import Any, Literal, Optional
 
 __all__ = [
-    "BadAddress", "BadCertificate", "BadEnvironment", "BadToken", "Broken", "Code", "Error", "NoAnswer",
-    "NotUnderstood", "Problem", "Timeout", "Unreachable", "Untrusted",
+    "BadAddress", "BadCertificate", "BadEnvironment", "BadToken", "Broken", "Closed", "Code", "Error",
+    "NoAnswer", "NotUnderstood", "Problem", "Timeout", "Unreachable", "Untrusted",
 ]  # fmt: skip
 
 
@@ -15,8 +15,24 @@ class Error(Exception):
     """A request has failed.
 
     The error is a `Problem` if a node has refused the request, and a `NoAnswer` otherwise.
-    `BadToken`, `BadCertificate` and `BadEnvironment` come from a constructor of a client.
+    `BadToken`, `BadCertificate` and `BadEnvironment` come from a constructor of a client, and
+    `Closed` from a client that is closed.
     """
+
+    @property
+    def may_pass(self) -> bool:
+        """Whether the same request may succeed later, without a change."""
+        if isinstance(self, Problem):
+            # The status 507 is an exception. It means that there is no memory for entries.
+            return self.status == 429 or 500 <= self.status <= 504
+        return isinstance(self, (Unreachable, Timeout, Broken))
+
+
+class Closed(Error, RuntimeError):
+    """The client is closed. If the request was already sent, a node may have carried it out."""
+
+    def __str__(self) -> str:
+        return super().__str__() or "the client is closed"
 
 
 class BadToken(Error):
@@ -99,7 +115,8 @@ class Problem(Error):
 
     `code` is the stable word for this kind of error. docs/errors.md explains each code.
     `detail` says what is wrong with this request, and what to do. `ids` is set with
-    `ambiguous_name`: it has the ids of the members with this name. `acked` is set with
+    `ambiguous_name`: it has the ids of the members with this name. With `lock_held`, it has the
+    key that blocks the lock, if that key is no client's place. `acked` is set with
     `ack_timeout`: it says how many members have stored the write durably so far.
     """
 

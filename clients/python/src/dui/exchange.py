@@ -4,26 +4,32 @@ from __future__ import annotations
 
 import io
 import json
+import math
 import os
-import socket
 import ssl
-import time
-from collections.abc import Awaitable, Iterator, Mapping
-from contextlib import contextmanager, suppress
-from dataclasses import dataclass, field
-from typing import Callable, Optional, TypeVar
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, field, replace
+from typing import TypeVar
 
-import httpx
+import h11
 
 from . import environment, tls
-from .errors import BadAddress, Broken, Error, NoAnswer, NotUnderstood, Problem, Timeout, Unreachable, Untrusted
+from .connection import Connection
+from .errors import BadAddress, Broken, Closed, Error, NoAnswer, NotUnderstood, Problem, Timeout, Unreachable, Untrusted
 from .nodes import Nodes, best, may_be_done, worth_another
+from .pool import Pool
+from .process import PerProcess, Process, Scope
 from .reading import read
-from .waiting import Http, now
+from .reports import LOG
+from .request_id import RequestIds
+from .signals import Signal, now
+from .waiting import Runtime
 
 T = TypeVar("T")
 
 REQUEST_ID = "dui-request-id"
+JSON = {"content-type": "application/json"}
 CONNECT_S_MAX = 5.0
 # Maximum size of an answer. It is enough for 1,024 events of 8 KiB if JSON has to escape each
 # byte.
@@ -39,8 +45,8 @@ REPEAT_S_MAX = 300.0
 class Call:
     """A request that can be sent to any node.
 
-    `timeout` is the longest wait for the answer, in seconds. `repeatable` says whether the
-    request is idempotent, so that the client may repeat it.
+    `timeout` is the longest wait for the answer of one node, in seconds. `repeatable` says whether
+    the request is idempotent, so that the client may repeat it.
     """
 
     method: str
@@ -49,31 +55,96 @@ class Call:
     repeatable: bool
     body: bytes = b""
     headers: Mapping[str, str] = field(default_factory=dict)
+    # Whether it gets a request id, so that the managers do it only once.
+    has_id: bool = False
+    # Whether the node delays its answer on purpose. Such a call does not count as a short request.
+    waits: bool = False
+    # Whether the caller tries again itself. Then a failure only turns the client to the next node.
+    is_single: bool = False
+    # The time at which the call ends, with all its tries.
+    until: float = math.inf
+    # By default, only the end of the client interrupts the call.
+    scope: Scope | None = None
 
 
 class Exchange:
     """Sends calls to one node. If this node is gone, leaves or fails, it uses the next one."""
 
-    def __init__(self, http: Http, nodes: Nodes, token: Optional[str]) -> None:
-        self.http = http
+    def __init__(self, runtime: Runtime, nodes: Nodes, token: str | None, context: ssl.SSLContext) -> None:
         self.nodes = nodes
         self.token_file: str | None = None
         self.server_name: str | None = None
         self._token = token
+        self._context = context
+        self._request_ids = RequestIds()
+        self._pool = PerProcess(lambda: Pool(Process(runtime)))
+
+    @property
+    def process(self) -> Process:
+        return self._pool.get().process
 
     async def ask(self, call: Call, receive: Callable[[Body], Awaitable[T]]) -> T:
         """Sends a call. Returns the result of `receive` for the answer."""
+        pool, ticket, request_id = self._pool.get(), Signal(), None
+        scope = call.scope or pool.process.scope()
+        try:
+            if not call.waits:
+                await pool.admit(ticket, scope, call.timeout, call.until)
+            if call.has_id:
+                request_id = self._request_ids.take()
+                call = replace(call, headers={**call.headers, REQUEST_ID: str(request_id)})
+            answer = await self._try_nodes(call, scope, receive)
+            if not call.waits:
+                pool.answered = now()
+            return answer
+        finally:
+            pool.leave(ticket)
+            if request_id and not pool.process.is_inherited:
+                self._request_ids.give_back(request_id)
+
+    async def open(
+        self, call: Call, address: str, scope: Scope, note: Callable[[str | None], None] = lambda _: None
+    ) -> Body:
+        """Sends a call to this node at once, and returns the answer if its status is a success.
+
+        If the node refuses the token, and its file has another one, it sends the call once more.
+        `note` gets each token that is sent.
+        """
+        note(sent := self._token)
+        try:
+            return await self._send(call, address, scope, sent)
+        except Problem as problem:
+            if problem.status != 401 or not (path := self.token_file):
+                raise
+            until = min(now() + call.timeout, call.until)
+            self._token = await scope.call(lambda: environment.token_again(path), until) or self._token
+            if self._token == sent:
+                raise
+        note(self._token)
+        return await self._send(call, address, scope, self._token)
+
+    async def _try_nodes(self, call: Call, scope: Scope, receive: Callable[[Body], Awaitable[T]]) -> T:
         errors: list[Error] = []
         unknown: list[Error] = []
-        began, tokens = now(), list[Optional[str]]()
+        tokens: list[str | None] = []
+        began = now()
         while True:
             address = self.nodes.current
             try:
-                if unknown and REQUEST_ID in call.headers:
+                if unknown and call.has_id:
                     # The managers know a request id only together with its caller.
-                    return await receive(await self._send(call, address, tokens[-1]))
-                return await receive(await self._open(call, address, tokens.append))
+                    body = await self._send(call, address, scope, tokens[-1])
+                else:
+                    body = await self.open(call, address, scope, tokens.append)
+                body.asked = began
+                return await receive(body)
+            except Closed:
+                raise
             except Error as error:
+                if call.is_single:
+                    if error.may_pass or worth_another(error, True):
+                        self.nodes.turn_from(address)
+                    raise
                 errors.append(error)
                 # The tries of a change that a node may have carried out. Other errors would hide that.
                 unknown = [it for it in errors if call.method != "GET" and may_be_done(it)]
@@ -81,7 +152,7 @@ class Exchange:
                 # of a change. Then the second write could replace a newer value.
                 is_late = bool(unknown) and now() - began > REPEAT_S_MAX
                 pause = None if is_late else self.nodes.pause_before_next(errors, address, call.repeatable)
-                if pause is None:
+                if pause is None or now() + pause >= call.until:
                     told = best(unknown or self.nodes.latest(errors))
                     # Only these statuses tell of the data. A node can give the others before it looks
                     # for an earlier try.
@@ -89,70 +160,58 @@ class Exchange:
                     if told is not error and (worth_another(error, True) or (is_early and unknown)):
                         raise told from error
                     raise
-            await self.http.sleep(pause)
+                LOG.debug("trying a request again: %s", error)
+            await scope.sleep(pause)
 
-    async def _open(self, call: Call, address: str, note: Callable[[str | None], None] = lambda _: None) -> Body:
-        """As `_send`. If the node refuses the token, and its file has another one, sends once more.
-
-        `note` gets each token that is sent.
-        """
-        note(sent := self._token)
-        try:
-            return await self._send(call, address, sent)
-        except Problem as problem:
-            if problem.status != 401 or not (path := self.token_file):
-                raise
-            self._token = await self.http.call(lambda: environment.token_again(path)) or self._token
-            if self._token == sent:
-                raise
-        note(self._token)
-        return await self._send(call, address, self._token)
-
-    async def _send(self, call: Call, address: str, token: str | None) -> Body:
-        """Returns the answer if its status is a success. Otherwise raises its problem."""
+    async def _send(self, call: Call, address: str, scope: Scope, token: str | None) -> Body:
         headers = {"authorization": f"Bearer {token}"} if token else {}
-        limits = dict.fromkeys(("pool", "write", "read"), call.timeout)
-        limits["connect"] = min(call.timeout, CONNECT_S_MAX)
-        until = time.monotonic() + call.timeout
-        with explained(address, limits):
-            request = httpx.Request(
-                call.method,
-                address + call.path,
-                headers={**headers, **call.headers},
-                content=call.body,
-                extensions={"timeout": limits, "sni_hostname": self.server_name},
-            )
-            response = await self.http.send(request)
-        body = Body(self.http, response, address, limits, until)
-        if response.is_success:
+        limit = max(min(call.timeout, call.until - now()), 0)
+        if not limit:
+            raise Timeout(address, "the time that was left")
+        pool = self._pool.get()
+        connection = pool.take(address, scope)
+        body = Body(pool, connection, limit)
+        try:
+            with explained(connection, limit):
+                if not connection.is_open:
+                    await connection.open(self._context, self.server_name, now() + min(limit, CONNECT_S_MAX))
+                head = await connection.request(
+                    call.method, call.path, {**headers, **call.headers}, call.body, body.until
+                )
+        except BaseException:
+            body.close()
+            raise
+        body.headers = {name.decode(): value.decode("latin-1") for name, value in head.headers}
+        if 200 <= head.status_code < 300:
             return body
         try:
             problem = await body.json(Problem)
         except NotUnderstood:
-            raise NotUnderstood(address, f"status {response.status_code}") from None
+            raise NotUnderstood(address, f"status {head.status_code}") from None
         raise problem
 
 
 class Body:
-    """The bytes of an answer, as they arrive."""
+    """The bytes of an answer, as they arrive. `asked` is the time of the first try of its call."""
 
-    def __init__(self, http: Http, response: httpx.Response, address: str, limits: dict[str, float], until: float):
-        self.address = address
-        self.headers = response.headers
-        self._http = http
-        self._response = response
-        self._chunks = http.chunks(response)
-        self._limits = limits
-        self._until = until
+    def __init__(self, pool: Pool, connection: Connection, limit: float) -> None:
+        self._pool = pool
+        self._connection = connection
+        self._closed = Signal()
+        self._limit = limit
+        self.address = connection.address
+        self.headers: Mapping[str, str] = {}
+        self.asked = now()
+        self.until = self.asked + limit
+
+    def wait_for_each(self, seconds: float) -> None:
+        """Lets the answer last for any time, if it never pauses for this long."""
+        self._limit, self.until = seconds, math.inf
 
     async def next(self) -> bytes:
         """The next bytes. Empty at the end."""
-        with explained(self.address, self._limits):
-            return await self._http.next(self._chunks)
-
-    def wait_for_each(self, seconds: float) -> None:
-        """Sets how long `next` waits. Call this before the first `next`."""
-        self._limits["read"] = seconds
+        with explained(self._connection, self._limit):
+            return await self._connection.next(min(now() + self._limit, self.until))
 
     async def whole(self) -> bytes:
         """All bytes."""
@@ -163,10 +222,8 @@ class Body:
                 size += len(chunk)
                 if size > ANSWER_BYTES_MAX:
                     raise NotUnderstood(self.address, f"an answer of more than {ANSWER_BYTES_MAX} bytes")
-                if time.monotonic() > self._until:
-                    raise Timeout(self.address, f"{self._limits['read']:g} s")
         finally:
-            await self.close()
+            self.close()
         return b"".join(parts)
 
     async def download(self) -> bytes:
@@ -177,7 +234,7 @@ class Body:
             while chunk := await self.next():
                 parts.write(chunk)
         finally:
-            await self.close()
+            self.close()
         return parts.getvalue()
 
     async def json(self, kind: type[T]) -> T:
@@ -188,57 +245,43 @@ class Body:
         except (TypeError, ValueError) as why:
             raise NotUnderstood(self.address, str(why)) from why
 
-    def interrupt(self) -> None:
-        """Ends the connection, and with it a `next` that waits in another thread or task.
+    def close(self) -> None:
+        """Only the reader may call this. Others end the scope of the call."""
+        if self._closed.set():
+            self._pool.give_back(self._connection)
 
-        `close` is not enough, because a socket stays open while a thread waits for it.
-        """
-        if not self._response.is_closed:
-            with suppress(OSError):
-                self._response.extensions["network_stream"].get_extra_info("socket").shutdown(socket.SHUT_RDWR)
-
-    async def close(self) -> None:
-        await self._http.close(self._response)
+    def __del__(self) -> None:
+        # A program can drop a stream without closing it. The collector can run inside the pool's
+        # methods, so the connection must not become idle.
+        if not self._closed.is_set:
+            self._connection.close()
+            self.close()
 
 
 @contextmanager
-def explained(address: str, limits: Mapping[str, float]) -> Iterator[None]:
-    """Converts an error of httpx to an error of this package."""
+def explained(connection: Connection, limit: float) -> Iterator[None]:
+    """Converts an error of a connection to an error of this package."""
     try:
         yield
-    except (httpx.LocalProtocolError, httpx.InvalidURL, UnicodeError) as why:
-        raise BadAddress(address, f"a part of the request cannot be sent ({why})") from why
-    # An SSLError is an OSError, and httpx does not convert all of them.
-    except (httpx.HTTPError, OSError) as why:
-        raise _no_answer(why, address, limits) from why
+    except (h11.LocalProtocolError, UnicodeError) as why:
+        raise BadAddress(connection.address, f"a part of the request cannot be sent ({why})") from why
+    except (h11.RemoteProtocolError, OSError) as why:
+        # The end of a scope breaks its connections.
+        connection.scope.check()
+        raise no_answer(why, connection, limit) from why
 
 
-def _no_answer(error: Exception, address: str, limits: Mapping[str, float]) -> NoAnswer:
-    cause = _innermost(error)
-    if isinstance(cause, ssl.SSLError):
-        why = tls.explain(cause)
-        if why:
+def no_answer(error: Exception, connection: Connection, limit: float) -> NoAnswer:
+    address = connection.address
+    reason = str(error) or type(error).__name__
+    if isinstance(error, ssl.SSLError):
+        if why := tls.explain(error):
             return Untrusted(address, why)
-    reason = str(cause) or type(cause).__name__
-    if isinstance(cause, OSError) and cause.errno:
-        # Use the texts of the system, because asyncio has others. If the number is negative,
-        # the lookup of a name has failed.
-        reason = os.strerror(cause.errno) if cause.errno > 0 else str(cause.strerror)
-    if isinstance(error, (httpx.ConnectError, httpx.ConnectTimeout)):
+    elif isinstance(error, OSError) and error.errno:
+        # If the number is negative, the lookup of a name has failed.
+        reason = os.strerror(error.errno) if error.errno > 0 else str(error.strerror)
+    if not connection.is_open:
         return Unreachable(address, reason)
-    if isinstance(error, httpx.TimeoutException):
-        return Timeout(address, f"{limits['read']:g} s")
+    if isinstance(error, TimeoutError):
+        return Timeout(address, f"{round(limit, 3):g} s")
     return Broken(address, reason)
-
-
-def _innermost(error: BaseException) -> BaseException:
-    """The innermost error, which names the cause.
-
-    httpcore does not set the cause of its errors. It has each cause as an argument.
-    """
-    while True:
-        inside = [error.__cause__, *error.args]
-        deeper = next((each for each in inside if isinstance(each, BaseException)), None)
-        if deeper is None:
-            return error
-        error = deeper

@@ -8,12 +8,16 @@ do not fill the connection.
 from __future__ import annotations
 
 import json
-import os
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
-from .errors import Broken, Error, NotUnderstood
-from .exchange import Body
+from .asking import Asking
+from .errors import Broken, Closed, Error, NotUnderstood
+from .exchange import JSON, Body, Call
+from .process import Scope
 from .reading import read
+from .registration import Registration
+from .signals import Signal
 from .sse import BYTES_MAX
 from .types import Instance
 from .waiting import finish
@@ -22,8 +26,6 @@ from .watch import SILENCE_S_MAX
 if TYPE_CHECKING:
     from typing_extensions import Self
 
-    from .client import Api
-
 __all__ = ["HeldInstance"]
 
 
@@ -31,25 +33,21 @@ class HeldInstance:
     """An instance that is registered until `close` or `aclose`, or the end of `with` or `async with`.
 
     `instance` is the instance as it was when the node registered it. The node also removes the
-    instance if the client is closed, or if this process and its forks are killed.
+    instance if the client is closed, or if this process and its forks are killed. In a forked
+    child, it counts as closed, and the parent keeps it.
     """
 
-    def __init__(self, api: Api, instance: Instance, body: Body) -> None:
+    def __init__(self, instance: Instance, body: Body, scope: Scope, closed: Signal) -> None:
         self.instance = instance
-        self._api = api
-        self._body = body
-        self._process = os.getpid()
-        self._is_closed = False
+        self._scope = scope
+        self._closed = closed
         self._error: Error | None = None
-        self._ended = api._http.event()
-        api._held.add(self)
-        # The event loop has only a weak reference to a task, so keep this one.
-        self._reader = api._http.start(self._drain())
+        self._ended = scope.process.start(self._drain(body))
 
     @property
     def is_held(self) -> bool:
         """Whether the request is still open. See `ended`."""
-        return not self._ended.is_set()
+        return not self._ended.is_set and not self._scope.is_over
 
     def ended(self) -> Any:
         """Waits until the instance is no longer held. With an `AsyncClient`, await the result.
@@ -57,7 +55,7 @@ class HeldInstance:
         Returns None after `close` or `aclose`. If the node stops or is silent for 50 s, it
         returns the `Error`. The client does not register the instance again. `keep_instance` does.
         """
-        return self._api._http.run(self._wait())
+        return self._scope.process.runtime.run(self._wait())
 
     def close(self) -> None:
         """Ends the request of a `Client`. The node removes the instance a moment later."""
@@ -65,11 +63,8 @@ class HeldInstance:
 
     async def aclose(self) -> None:
         """Ends the request of an `AsyncClient`. The node removes the instance a moment later."""
-        # A fork shares the connection. If it leaves the `with` block, the parent keeps its instance.
-        if self._process == os.getpid():
-            self._is_closed = True
-            self._body.interrupt()
-            await self._wait()
+        self._closed.set()
+        await self._wait()
 
     def __enter__(self) -> Self:
         return self
@@ -84,32 +79,39 @@ class HeldInstance:
         await self.aclose()
 
     async def _wait(self) -> Error | None:
-        await self._api._http.wait(self._ended)
+        with suppress(Closed):
+            await Scope(self._scope.process).wait(self._ended)
         return self._error
 
-    async def _drain(self) -> None:
+    async def _drain(self, body: Body) -> None:
         try:
-            while await self._body.next():
+            while await body.next():
                 pass
-            raise Broken(self._body.address, "the node no longer holds the instance")
+            raise Broken(body.address, "the node no longer holds the instance")
         except Error as error:
-            self._error = None if self._is_closed else error
+            self._error = None if self._scope.is_over else error
         finally:
-            try:
-                await self._body.close()
-            finally:
-                self._api._held.discard(self)
-                self._ended.set()
+            body.close()
 
 
-async def held(api: Api, body: Body) -> HeldInstance:
-    """Reads the first line of the answer, and holds the instance that it has."""
-    body.wait_for_each(SILENCE_S_MAX)
-    try:
-        return HeldInstance(api, await first_line(body), body)
-    except BaseException:
-        await body.close()
-        raise
+async def hold(api: Asking, registration: Registration, outer: Scope | None = None) -> HeldInstance:
+    """Registers an instance, and holds it until it is closed, or `outer` is over."""
+    api._exchange.nodes.require_one()
+    closed = Signal()
+    scope = (outer or api._exchange.process.scope()).also(closed)
+
+    async def held(body: Body) -> HeldInstance:
+        body.wait_for_each(SILENCE_S_MAX)
+        try:
+            return HeldInstance(await first_line(body), body, scope, closed)
+        except BaseException:
+            closed.set()
+            raise
+
+    call = Call(
+        "POST", "/v1/services:hold", api._timeout, False, json.dumps(registration.json).encode(), JSON, scope=scope
+    )
+    return await api._exchange.ask(call, held)
 
 
 async def first_line(body: Body) -> Instance:

@@ -22,6 +22,7 @@ from ipaddress import IPv6Address, ip_address
 from typing import Optional
 
 from .errors import BadAddress, Broken, Error, Problem, Timeout, Unreachable, Untrusted
+from .reports import LOG
 
 # Number of rounds through all nodes before the client raises the error.
 ROUNDS = 4
@@ -35,6 +36,9 @@ NOTHING_DONE = {
 }  # fmt: skip
 # With these codes, the node has already waited for a leader. So another round would not help.
 HAS_WAITED = {"no_leader", "outcome_unknown"}
+# If there are other nodes: how long a node may delay its answer, and the time on top of that. So a
+# client leaves a silent node within 6 s.
+POLL_S, POLL_SPARE_S = 3.0, 2.5
 # Names from Docker may also contain an underscore.
 ADDRESS = re.compile(r"(?:(https?)://)?(?:([\w.-]+)|\[([0-9a-fA-F:.]+)\]):(\d{1,5})/*", re.ASCII)
 
@@ -42,10 +46,10 @@ ADDRESS = re.compile(r"(?:(https?)://)?(?:([\w.-]+)|\[([0-9a-fA-F:.]+)\]):(\d{1,
 class Nodes:
     """The nodes of a client, and the one that the client uses now."""
 
-    def __init__(self, addresses: Sequence[str], has_ca: bool = False) -> None:
+    def __init__(self, addresses: Sequence[str], has_ca: bool = False, has_certificate: bool = False) -> None:
         if not addresses:
             raise BadAddress("", "give at least one")
-        self._bases = [base_url(address, has_ca) for address in addresses]
+        self._bases = [base_url(address, has_ca, has_certificate) for address in addresses]
         # Different clients of the same nodes begin with different nodes.
         self._current = random.randrange(len(self._bases))
 
@@ -82,6 +86,13 @@ class Nodes:
         current = self._current
         if self._bases[current] == address:
             self._current = (current + 1) % len(self._bases)
+            if self.current != address:
+                LOG.info("turning from the node at %s to %s", address, self.current)
+
+    def after(self, address: str) -> list[str]:
+        """All nodes, beginning with the next one after this node."""
+        at = self._bases.index(address) + 1
+        return self._bases[at:] + self._bases[:at]
 
     def latest(self, errors: Sequence[Error]) -> Sequence[Error]:
         """The last errors of a request, one for each node. Older errors are out of date."""
@@ -109,6 +120,11 @@ def pause(rounds: int) -> float:
     """The wait after this number of rounds, in seconds. Half of it is random."""
     full = min(PAUSE_S * 2 ** min(rounds - 1, 16), PAUSE_S_MAX)
     return full * random.uniform(0.5, 1)
+
+
+def long_poll(nodes: Nodes, wait: float, spare: float) -> tuple[float, float]:
+    """The wait of a request and the time on top of it. With one node, these are the given times."""
+    return (POLL_S, POLL_SPARE_S) if nodes.count > 1 else (wait, spare)
 
 
 def worth_another(error: Error, repeatable: bool) -> bool:
@@ -147,7 +163,7 @@ def is_loopback(host: str) -> bool:
         return False
 
 
-def base_url(given: str, has_ca: bool = False) -> str:
+def base_url(given: str, has_ca: bool = False, has_certificate: bool = False) -> str:
     """Converts an accepted address to the form `http://HOST:PORT` or `https://HOST:PORT`."""
     parts = ADDRESS.fullmatch(given)
     if not parts or not 0 < int(parts[4]) < 65_536:
@@ -158,6 +174,12 @@ def base_url(given: str, has_ca: bool = False) -> str:
             name = f"[{IPv6Address(ipv6)}]"
         except ValueError as why:
             raise BadAddress(given, str(why)) from None
+    if has_certificate:
+        if scheme == "http":
+            refusal = BadAddress(given, "a client certificate needs TLS")
+            refusal.text = "'{address}' has no TLS, so the client certificate would not be used: use https://"
+            raise refusal
+        scheme = "https"
     # With https, keep `localhost`, because the certificate may have only this name.
     if name.lower() == "localhost" and scheme != "https":
         name = "127.0.0.1"

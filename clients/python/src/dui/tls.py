@@ -15,6 +15,7 @@ def context(ca_file: Optional[str], certificate_files: Optional[tuple[str, str]]
     """
     made = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     made.minimum_version = ssl.TLSVersion.TLSv1_3
+    made.set_alpn_protocols(["http/1.1"])
     try:
         if ca_file is not None:
             made.load_verify_locations(ca_file)

@@ -8,25 +8,24 @@ from __future__ import annotations
 
 from collections import deque
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Generic, TypeVar, Union
+from typing import Generic, TypeVar, Union
 
+from .asking import Asking
 from .errors import Error, Problem
-from .nodes import pause
-from .paths import with_query
-from .types import ConsistentEntry, ConsistentList, Instance
-from .waiting import Stream, now
-from .watch import Compacted, Complete, ConsistentChanged, Progress
+from .exchange import Call
+from .following import Following
+from .nodes import long_poll
+from .paths import duration, escape, with_query
+from .process import Scope
+from .types import ConsistentEntry, ConsistentList, Instance, InstanceList
+from .waiting import Stream
+from .watch import Compacted, Complete, ConsistentChanged, Progress, Resuming
 
-if TYPE_CHECKING:
-    from .client import Api
-
-__all__ = ["ConsistentEntries", "ConsistentFollow", "Deleted", "Put", "ServicesFollow", "Update"]
+__all__ = ["ConsistentEntries", "ConsistentFollow", "Deleted", "Put", "RevisionsFollow", "ServicesFollow", "Update"]
 
 T = TypeVar("T")
 # The wait of one request for instances. A node whose host has vanished is noticed after this time.
 WAIT_S = 15.0
-# The same for a client that has other nodes to turn to.
-SHORT_WAIT_S = 3.0
 
 
 @dataclass(frozen=True)
@@ -44,12 +43,13 @@ class Deleted(Generic[T]):
 
 
 Update = Union[Put[T], Deleted[T], Complete]
+Change = Union[Put[ConsistentEntry], Deleted[ConsistentEntry]]
 
 
 class ConsistentEntries(Stream[ConsistentEntry]):
     """Entries at one revision, in the order of their keys. After an error, the next call repeats the failed page."""
 
-    def __init__(self, api: Api, prefix: str, stale: bool = False, revision: int | None = None) -> None:
+    def __init__(self, api: Asking, prefix: str, stale: bool = False, revision: int | None = None) -> None:
         self._api = api
         self._path = with_query(
             "/v1/consistent", prefix=prefix or None, limit=1_000, stale="true" if stale else None, rev=revision
@@ -59,63 +59,50 @@ class ConsistentEntries(Stream[ConsistentEntry]):
         self._whole = False
         self._revision = 0
 
-    async def _next(self) -> ConsistentEntry:
+    async def _next(self, scope: Scope | None = None) -> ConsistentEntry:
         while not self._page:
             if self._whole:
                 raise StopAsyncIteration
-            page = await self._api._read_agreed(ConsistentList, with_query(self._path, cursor=self._cursor))
+            call = Call("GET", with_query(self._path, cursor=self._cursor), self._api._agreed_s_max, True, scope=scope)
+            page = await self._api._ask(ConsistentList, call)
             self._page.extend(page.entries)
             self._cursor, self._whole, self._revision = page.cursor, page.cursor is None, page.revision
         return self._page.popleft()
 
 
-class Follower(Stream[Update[T]]):
-    """Takes steps until an update is ready, and waits after a step that has failed."""
+class Comparing(Resuming[T]):
+    """Lists the consistent entries, and then watches them. After a gap, it lists them again, and compares."""
 
-    def __init__(self, api: Api) -> None:
+    def __init__(self, api: Asking, prefix: str, retry: bool) -> None:
+        call = Call("GET", with_query("/v1/watch", consistent=prefix), api._timeout, True)
+        super().__init__(api._exchange, call, f"the entries {prefix!r}", retry)
         self._api = api
-        self._ready: deque[Update[T]] = deque()
-        self._failures = 0
-        self._due = 0.0
-        self._over = False
-
-    async def _next(self) -> Update[T]:
-        while not self._over:
-            if self._ready:
-                return self._ready.popleft()
-            if (left := self._due - now()) > 0:
-                await self._api._http.sleep(left)
-            await self._step()
-        raise StopAsyncIteration
-
-    async def _step(self) -> None:
-        raise NotImplementedError
-
-    def _back_off(self) -> None:
-        self._failures += 1
-        self._due = now() + pause(self._failures)
-
-    async def aclose(self) -> None:
-        self._over = True
-
-
-class ConsistentFollow(Follower[ConsistentEntry]):
-    """See `follow_consistent`. After an error, the next item tries again, and misses nothing."""
-
-    def __init__(self, api: Api, prefix: str) -> None:
-        super().__init__(api)
         self._prefix = prefix
-        self._changes = api.follow(consistent=prefix)
         self._listing: ConsistentEntries | None = None
         self._listed_at: int | None = None
         self._known: dict[str, int] = {}
         # The known keys that the listing has not had yet.
         self._missing: set[str] = set()
 
-    async def _step(self) -> None:
+    def _tell(self, update: Change) -> None:
+        raise NotImplementedError
+
+    def _end_of_listing(self) -> None:
+        raise NotImplementedError
+
+    def _end_of_revision(self) -> None:
+        pass
+
+    def _opened(self) -> None:
+        if self._listed_at is not None:
+            self._served()
+
+    async def _step(self, scope: Scope) -> None:
         if self._listing:
-            return await self._list(self._listing)
-        event = (await self._changes._next()).event
+            return await self._list(self._listing, scope)
+        if not (watched := await self._watched(scope)):
+            return
+        event = watched.event
         if self._listed_at is None:
             # The watch opens first, because this event ties it to the cluster. A watch from the
             # listing's revision could reach a new cluster, and wait there in silence.
@@ -123,21 +110,29 @@ class ConsistentFollow(Follower[ConsistentEntry]):
                 self._listing, self._missing = ConsistentEntries(self._api, self._prefix), set(self._known)
         elif isinstance(event, Compacted):
             await self._begin_again()
-        elif isinstance(event, ConsistentChanged) and event.entry.revision > self._listed_at:
-            (self._put if event.change == "put" else self._delete)(event.entry)
+            self._back_off()
+        else:
+            self._failures = 0
+            if isinstance(event, ConsistentChanged) and event.entry.revision > self._listed_at:
+                (self._put if event.change == "put" else self._delete)(event.entry)
+                # An id ends with the number of changes that were sent of an unfinished revision.
+                if (watched.id or "").endswith(".0"):
+                    self._end_of_revision()
 
-    async def _list(self, listing: ConsistentEntries) -> None:
+    async def _list(self, listing: ConsistentEntries, scope: Scope) -> None:
         try:
-            self._put(await listing._next())
+            self._put(await listing._next(scope))
         except StopAsyncIteration:
             for key in sorted(self._missing):
                 self._delete(ConsistentEntry(key, b"", listing._revision, 0, 0, None))
             self._listing, self._listed_at, self._failures, self._missing = None, listing._revision, 0, set()
-            self._ready.append(Complete())
+            self._served()
+            self._end_of_listing()
         except Error as error:
             await self._begin_again()
             if not isinstance(error, Problem) or error.code != "compacted":
                 raise
+            self._back_off()
 
     def _put(self, entry: ConsistentEntry) -> None:
         self._missing.discard(entry.key)
@@ -145,39 +140,67 @@ class ConsistentFollow(Follower[ConsistentEntry]):
         digest = hash((entry.revision, entry.value))
         if self._known.get(entry.key) != digest:
             self._known[entry.key] = digest
-            self._ready.append(Put(entry))
+            self._tell(Put(entry))
 
     def _delete(self, entry: ConsistentEntry) -> None:
         if self._known.pop(entry.key, None) is not None:
-            self._ready.append(Deleted(entry))
+            self._tell(Deleted(entry))
 
     async def _begin_again(self) -> None:
-        old, self._changes = self._changes, self._api.follow(consistent=self._prefix)
-        self._listing = self._listed_at = None
-        self._back_off()
-        await old.aclose()
-
-    async def aclose(self) -> None:
-        await super().aclose()
-        await self._changes.aclose()
+        if self._watch:
+            await self._watch.aclose()
+        self._watch = self._last_id = self._listing = self._listed_at = None
 
 
-class ServicesFollow(Follower[Instance]):
+class ConsistentFollow(Comparing[Update[ConsistentEntry]]):
+    """See `follow_consistent`. After an error, the next item tries again, and misses nothing."""
+
+    def _tell(self, update: Change) -> None:
+        self._ready.append(update)
+
+    def _end_of_listing(self) -> None:
+        self._ready.append(Complete())
+
+
+class RevisionsFollow(Comparing[list[Change]]):
+    """See `follow_revisions`. After an error, the next item tries again, and misses nothing."""
+
+    def __init__(self, api: Asking, prefix: str) -> None:
+        super().__init__(api, prefix, retry=True)
+        # The updates since the last whole state. They outlast a gap, because `_known` has them.
+        self._updates: list[Change] = []
+
+    def _tell(self, update: Change) -> None:
+        self._updates.append(update)
+
+    def _end_of_listing(self) -> None:
+        self._ready.append(self._updates)
+        self._updates = []
+
+    def _end_of_revision(self) -> None:
+        if self._updates:
+            self._end_of_listing()
+
+
+class ServicesFollow(Following[Update[Instance]]):
     """See `follow_services`. After an error, the next item tries again."""
 
-    def __init__(self, api: Api, name: str | None, tag: str | None, healthy: bool) -> None:
-        super().__init__(api)
-        self._wanted = name, tag, healthy
+    def __init__(self, api: Asking, name: str | None, tag: str | None, healthy: bool, retry: bool) -> None:
+        super().__init__(api._exchange, f"the service {name!r}" if name else "all services", retry)
+        self._api = api
+        self._path = services_path(name, tag, healthy)
         self._index: int | None = None
         self._known: dict[tuple[str, str, str], Instance] = {}
 
-    async def _step(self) -> None:
-        wait = SHORT_WAIT_S if self._api._exchange.nodes.count > 1 else WAIT_S
-        try:
-            answer = await self._api._services(*self._wanted, self._index, wait)
-        except Error:
-            self._back_off()
-            raise
+    async def _step(self, scope: Scope) -> None:
+        wait, spare = long_poll(self._exchange.nodes, WAIT_S, self._api._timeout)
+        path, timeout = self._path, self._api._timeout
+        # After an error, do not wait, so that the end of the outage shows at once.
+        if waits := self._index is not None and not self._errors:
+            path, timeout = with_query(path, index=self._index, wait=duration(wait)), wait + spare
+        call = Call("GET", path, timeout, True, waits=waits, is_single=self._retry, scope=scope)
+        answer = await self._api._ask(InstanceList, call)
+        self._served()
         self._failures = 0
         before, self._known = self._known, {(it.name, it.node_id, it.id): it for it in answer.instances}
         # Deletions come first, because an id can pass to another service.
@@ -189,3 +212,8 @@ class ServicesFollow(Follower[Instance]):
             # A node that is stopping answers without waiting.
             self._back_off()
         self._index = answer.index
+
+
+def services_path(name: str | None, tag: str | None, healthy: bool) -> str:
+    path = f"/v1/services/{escape(name)}" if name else "/v1/services"
+    return with_query(path, tag=tag, healthy="true" if healthy else None)

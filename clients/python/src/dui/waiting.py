@@ -3,6 +3,9 @@
 All methods of the clients are coroutines. They wait only for the methods of `Blocking` or
 `Suspending`. The methods of `Blocking` block. So a coroutine that waits for them never
 suspends, and `finish` can run it without an event loop.
+
+Neither class keeps a mutex, a thread or a loop between calls. A server can create a client, and
+only then fork, start its loop, or let gevent patch the standard library.
 """
 
 from __future__ import annotations
@@ -10,12 +13,14 @@ from __future__ import annotations
 import asyncio
 import functools
 import os
+import select
+import socket
 import threading
-import time
-from collections.abc import AsyncIterator, Awaitable, Coroutine, Iterator
-from typing import TYPE_CHECKING, Any, Callable, Generic, Optional, TypeVar, Union, overload
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, Union, overload
 
-import httpx
+from .signals import Signal, listening, now
 
 if TYPE_CHECKING:
     from typing_extensions import Concatenate, ParamSpec, Self
@@ -25,127 +30,136 @@ if TYPE_CHECKING:
     P = ParamSpec("P")
 
 T = TypeVar("T")
-# This clock also counts while the machine sleeps. Only Linux has it.
-CLOCK = getattr(time, "CLOCK_BOOTTIME", None)
-
-
-def now() -> float:
-    """Seconds since an arbitrary moment. They also count while the machine sleeps."""
-    return time.monotonic() if CLOCK is None else time.clock_gettime(CLOCK)
+# The system limits the length of one wait. Callers wait again until their own time is over.
+WAIT_S_MAX = 3_600.0
+# The longest interval at which a socket is checked if the event loop cannot wait for it.
+CHECK_S_MAX = 0.05
 
 
 class Blocking:
-    """The functions of httpx for `Client`."""
-
-    def __init__(self, **settings: Any) -> None:
-        self._settings = settings
-        self._connect()
-        # For threads of `start`: the event that ends their sleeps.
-        self._thread = threading.local()
-
-    def _connect(self) -> None:
-        self._http = httpx.Client(**self._settings)
-        self._process = os.getpid()
+    """How a `Client` waits."""
 
     def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
         return finish(coroutine)
 
-    async def send(self, request: httpx.Request) -> httpx.Response:
-        # After a fork, both processes have the same connections, and each could read the
-        # answers for the other one.
-        if self._process != os.getpid():
-            self._connect()
-        return self._http.send(request, stream=True)
+    async def wait(self, signals: Sequence[Signal], until: float) -> None:
+        """Waits for one of the signals, at most until this time. It can return early."""
+        parked = threading.Lock()
+        parked.acquire()
 
-    def chunks(self, response: httpx.Response) -> Iterator[bytes]:
-        return response.iter_raw()
+        def wake() -> None:
+            with suppress(RuntimeError):
+                parked.release()
 
-    async def next(self, chunks: Any) -> bytes:
-        """The next chunk. Empty at the end."""
-        return next(chunks, b"")
+        with listening(signals, wake):
+            parked.acquire(timeout=left(until))
 
-    async def close(self, response: httpx.Response) -> None:
-        response.close()
+    async def ready(self, sock: socket.socket, to_write: bool, signals: Sequence[Signal], until: float) -> bool:
+        """Waits as `wait`, and for a socket. Returns whether the socket is ready."""
+        # The connection listens to the signals, and shuts the socket down. That ends this wait.
+        return is_ready(sock, to_write, left(until))
 
-    async def sleep(self, seconds: float) -> None:
-        stopped: Optional[threading.Event] = getattr(self._thread, "stopped", None)
-        if stopped:
-            stopped.wait(seconds)
-        else:
-            time.sleep(seconds)
-
-    async def call(self, blocking: Callable[[], T]) -> T:
-        return blocking()
-
-    def event(self) -> threading.Event:
-        return threading.Event()
-
-    async def wait(self, event: Any) -> None:
-        event.wait()
-
-    def start(self, coroutine: Coroutine[Any, Any, None]) -> Callable[[], object]:
-        """Runs a coroutine in another thread. Returns a function that ends its sleeps.
-
-        The coroutine has to notice itself when it must end.
-        """
-        stopped = threading.Event()
+    def start(self, coroutine: Coroutine[Any, Any, None], done: Signal) -> None:
+        """Runs a coroutine in the background. Raises RuntimeError if that is not possible."""
 
         def run() -> None:
-            self._thread.stopped = stopped
-            finish(coroutine)
+            try:
+                finish(coroutine)
+            finally:
+                done.set()
 
-        threading.Thread(target=run, daemon=True).start()
-        return stopped.set
-
-    async def end(self) -> None:
-        self._http.close()
+        threading.Thread(target=run, name="dui", daemon=True).start()
 
 
 class Suspending:
-    """The functions of httpx for `AsyncClient`."""
+    """How an `AsyncClient` waits. See `Blocking` for the methods."""
 
-    def __init__(self, **settings: Any) -> None:
-        self._http = httpx.AsyncClient(**settings)
+    def __init__(self) -> None:
+        # The event loop has only weak references to its tasks.
+        self._tasks: set[asyncio.Task[None]] = set()
 
     def run(self, coroutine: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
         return coroutine
 
-    async def send(self, request: httpx.Request) -> httpx.Response:
-        return await self._http.send(request, stream=True)
+    async def wait(self, signals: Sequence[Signal], until: float) -> None:
+        await self._until_done(running_loop().create_future(), signals, until)
 
-    def chunks(self, response: httpx.Response) -> AsyncIterator[bytes]:
-        return response.aiter_raw()
+    async def ready(self, sock: socket.socket, to_write: bool, signals: Sequence[Signal], until: float) -> bool:
+        loop, descriptor, pid = running_loop(), sock.fileno(), os.getpid()
+        add, remove = (loop.add_writer, loop.remove_writer) if to_write else (loop.add_reader, loop.remove_reader)
+        woken: asyncio.Future[bool] = loop.create_future()
+        try:
+            add(descriptor, settle, woken, True)
+        except NotImplementedError:
+            return await self._check(sock, to_write, signals, until)
+        try:
+            return await self._until_done(woken, signals, until)
+        finally:
+            # A forked child that cancels its copy of this task would change the parent's epoll.
+            if pid == os.getpid():
+                remove(descriptor)
 
-    async def next(self, chunks: Any) -> bytes:
-        """The next chunk. Empty at the end."""
-        async for chunk in chunks:
-            return bytes(chunk)
-        return b""
+    def start(self, coroutine: Coroutine[Any, Any, None], done: Signal) -> None:
+        task = asyncio.get_running_loop().create_task(coroutine)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        task.add_done_callback(lambda _: done.set())
 
-    async def close(self, response: httpx.Response) -> None:
-        await response.aclose()
+    async def _until_done(self, woken: asyncio.Future[bool], signals: Sequence[Signal], until: float) -> bool:
+        loop = woken.get_loop()
 
-    async def sleep(self, seconds: float) -> None:
-        await asyncio.sleep(seconds)
+        def wake() -> None:
+            # The loop may be closed.
+            with suppress(RuntimeError):
+                loop.call_soon_threadsafe(settle, woken, False)
 
-    async def call(self, blocking: Callable[[], T]) -> T:
-        return await asyncio.to_thread(blocking)
+        timer = loop.call_later(left(until), settle, woken, False)
+        try:
+            with listening(signals, wake):
+                return await woken
+        finally:
+            timer.cancel()
 
-    def event(self) -> asyncio.Event:
-        return asyncio.Event()
-
-    async def wait(self, event: Any) -> None:
-        await event.wait()
-
-    def start(self, coroutine: Coroutine[Any, Any, None]) -> Callable[[], object]:
-        """Runs a coroutine as a task. Returns a function that cancels it."""
-        return asyncio.get_running_loop().create_task(coroutine).cancel
-
-    async def end(self) -> None:
-        await self._http.aclose()
+    async def _check(self, sock: socket.socket, to_write: bool, signals: Sequence[Signal], until: float) -> bool:
+        """As `ready`, for the default loop of Windows."""
+        began = now()
+        while not any(signal.is_set for signal in signals):
+            await self.wait(signals, now() + min((now() - began) / 4, CHECK_S_MAX))
+            if is_ready(sock, to_write, 0):
+                return True
+            if now() >= until:
+                break
+        return False
 
 
-Http = Union[Blocking, Suspending]
+Runtime = Union[Blocking, Suspending]
+MISTAKEN = "this belongs to an AsyncClient: use it with await, async for or async with"
+
+
+def left(until: float) -> float:
+    return min(max(until - now(), 0), WAIT_S_MAX)
+
+
+def running_loop() -> asyncio.AbstractEventLoop:
+    try:
+        return asyncio.get_running_loop()
+    except RuntimeError:
+        raise TypeError(MISTAKEN) from None
+
+
+def settle(woken: asyncio.Future[bool], result: bool) -> None:
+    if not woken.done():
+        woken.set_result(result)
+
+
+def is_ready(sock: socket.socket, to_write: bool, seconds: float) -> bool:
+    """Waits until a socket can be read or written, or has failed."""
+    # Windows has no `poll`. Elsewhere, `select` fails for descriptors above 1,023.
+    if not hasattr(select, "poll"):
+        return any(select.select([] if to_write else [sock], [sock] if to_write else [], [sock], seconds))
+    poll = select.poll()
+    poll.register(sock, select.POLLOUT if to_write else select.POLLIN)
+    return bool(poll.poll(seconds * 1_000))
 
 
 def finish(coroutine: Coroutine[Any, Any, T]) -> T:
@@ -157,7 +171,7 @@ def finish(coroutine: Coroutine[Any, Any, T]) -> T:
         return result
     finally:
         coroutine.close()
-    raise TypeError("this belongs to an AsyncClient: use it with await, async for or async with")
+    raise TypeError(MISTAKEN)
 
 
 if TYPE_CHECKING:
@@ -179,7 +193,7 @@ else:
 
         @functools.wraps(method)
         def call(self, *args, **kwargs):
-            return self._http.run(method(self, *args, **kwargs))
+            return self._runtime.run(method(self, *args, **kwargs))
 
         return call
 

@@ -10,12 +10,14 @@ import json
 from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from typing import Literal, Optional, Union
+from typing import Literal, Optional, TypeVar, Union
 
-from .errors import Broken, Error, NotUnderstood
+from .errors import Broken, Closed, Error, NotUnderstood
 from .exchange import Body, Call, Exchange
-from .nodes import pause
+from .following import Following
+from .process import Scope
 from .reading import read
+from .signals import Signal
 from .sse import Message, Parser
 from .types import ConsistentEntry, Entry, Leader, Member, MemberList, UserEvent, View
 from .waiting import Stream
@@ -26,6 +28,7 @@ __all__ = [
     "ViewChanged", "Watch", "Watched", "WatchEvent",
 ]  # fmt: skip
 
+T = TypeVar("T")
 SILENCE_S_MAX = 50.0
 # A client that has other nodes asks for a comment every 2 s. A node that agrees sends the header back.
 PULSE = "dui-pulse"
@@ -167,32 +170,36 @@ class Watch(Stream[Watched]):
     """The events of one node, in their order.
 
     The watch ends after `Leaving`, after an error, and when a wait for the next event is
-    cancelled.
+    cancelled. It ends without an error when any thread or task closes it, or its client.
     """
 
-    def __init__(self, body: Body) -> None:
+    def __init__(self, body: Body, scope: Scope, closed: Signal) -> None:
         self.address = body.address
         self._body = body
+        self._scope = scope
+        self._closed = closed
         self._parser = Parser()
         self._ready: deque[Watched] = deque()
-        self._over = False
-        body.wait_for_each(PULSE_SILENCE_S_MAX if PULSE in body.headers else SILENCE_S_MAX)
+        body.wait_for_each(silence_s_max(body))
 
     async def _next(self) -> Watched:
         try:
-            while not self._ready and not self._over:
+            self._scope.check()
+            while not self._ready:
                 chunk = await self._body.next()
                 if not chunk:
+                    self._scope.check()
                     raise Broken(self.address, "the stream ended without a goodbye")
                 self._ready.extend(self._events(chunk))
-        except BaseException:
-            await self.aclose()
+        except BaseException as why:
+            self._closed.set()
+            self._body.close()
+            if isinstance(why, Closed):
+                raise StopAsyncIteration from None
             raise
-        if not self._ready:
-            raise StopAsyncIteration
         watched = self._ready.popleft()
         if isinstance(watched.event, Leaving):
-            await self.aclose()
+            self._closed.set()
         return watched
 
     def _events(self, chunk: bytes) -> Iterator[Watched]:
@@ -211,9 +218,12 @@ class Watch(Stream[Watched]):
             raise NotUnderstood(self.address, f"event {message.event}: {why}") from why
 
     async def aclose(self) -> None:
-        self._over = True
-        self._ready.clear()
-        await self._body.close()
+        self._closed.set()
+
+
+def silence_s_max(body: Body) -> float:
+    """After which silence of this stream its node counts as gone."""
+    return PULSE_SILENCE_S_MAX if PULSE in body.headers else SILENCE_S_MAX
 
 
 async def watch(exchange: Exchange, call: Call, last_event_id: Optional[str]) -> Watch:
@@ -222,18 +232,51 @@ async def watch(exchange: Exchange, call: Call, last_event_id: Optional[str]) ->
     `last_event_id` is the id of an earlier event. The watch begins with the next event after
     that one, if the same process still has all later events.
     """
-    if last_event_id is not None:
-        call = replace(call, headers={"last-event-id": last_event_id})
-    if exchange.nodes.count > 1:
-        call = replace(call, headers={**call.headers, PULSE: "true"})
+    headers = {} if last_event_id is None else {"last-event-id": last_event_id}
+    # A follower that retries has to notice an outage soon, because it reports that it is behind.
+    if exchange.nodes.count > 1 or call.is_single:
+        headers[PULSE] = "true"
+    closed = Signal()
+    scope = (call.scope or exchange.process.scope()).also(closed)
 
     async def begun(body: Body) -> Watch:
-        return Watch(body)
+        return Watch(body, scope, closed)
 
-    return await exchange.ask(call, begun)
+    return await exchange.ask(replace(call, headers=headers, scope=scope), begun)
 
 
-class Follow(Stream[Watched]):
+class Resuming(Following[T]):
+    """A follower that reads one watch after another, each from the last event of the one before."""
+
+    def __init__(self, exchange: Exchange, call: Call, what: str, retry: bool) -> None:
+        super().__init__(exchange, what, retry)
+        self._call = call
+        self._watch: Optional[Watch] = None
+        self._last_id: Optional[str] = None
+
+    async def _watched(self, scope: Scope) -> Optional[Watched]:
+        """The next event. None if the watch has ended."""
+        if not self._watch:
+            call = replace(self._call, scope=scope, is_single=self._retry)
+            self._watch = await watch(self._exchange, call, self._last_id)
+            self._opened()
+        try:
+            watched = await self._watch._next()
+        except (Error, StopAsyncIteration):
+            scope.check()
+            self._exchange.nodes.turn_from(self._watch.address)
+            self._watch = None
+            self._back_off()
+            return None
+        if not isinstance(watched.event, Leaving):
+            self._last_id = watched.id
+        return watched
+
+    def _opened(self) -> None:
+        self._served()
+
+
+class Follow(Resuming[Watched]):
     """The events of one node after another. This stream never ends by itself.
 
     The events of each node come in order. An error means that the client could not watch any
@@ -241,35 +284,7 @@ class Follow(Stream[Watched]):
     continues at the same place.
     """
 
-    def __init__(self, exchange: Exchange, call: Call) -> None:
-        self._exchange = exchange
-        self._call = call
-        self._watch: Optional[Watch] = None
-        self._last_id: Optional[str] = None
-        self._failed = 0
-        self._over = False
-
-    async def _next(self) -> Watched:
-        while not self._over:
-            if not self._watch:
-                if self._failed:
-                    await self._exchange.http.sleep(pause(self._failed))
-                self._failed += 1
-                self._watch = await watch(self._exchange, self._call, self._last_id)
-            try:
-                watched = await self._watch._next()
-            except (Error, StopAsyncIteration):
-                # The stream has broken or ended, so watch another node.
-                self._exchange.nodes.turn_from(self._watch.address)
-                self._watch = None
-                continue
-            self._failed = 1
-            if not isinstance(watched.event, Leaving):
-                self._last_id = watched.id
-            return watched
-        raise StopAsyncIteration
-
-    async def aclose(self) -> None:
-        self._over = True
-        if self._watch:
-            await self._watch.aclose()
+    async def _step(self, scope: Scope) -> None:
+        if watched := await self._watched(scope):
+            self._failures = 0
+            self._ready.append(watched)

@@ -1,0 +1,218 @@
+"""Keeper: renews all leases of a client together.
+
+One thread or task keeps the time, and exists only while there are leases. When a lease is due, it
+begins a *round*: the requests for this lease, and for all that are due soon. A round runs in the
+background. If its node is slow, a new round asks the next node, and the late answer still counts.
+
+Renewals do not wait in the pool's queue, so the program's other requests cannot delay them.
+"""
+
+from __future__ import annotations
+
+import math
+import threading
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+
+from .errors import Closed, Error
+from .exchange import JSON, Call, Exchange
+from .lease import GONE, Kept, is_unknown
+from .lock_watch import Failure, LockWatch, OlderNodes, body_of
+from .nodes import long_poll
+from .reports import LOG
+from .signals import Signal, now
+from .types import Lease
+
+# Divisors of the time to live: for how early a lease goes along with another one, for the silence
+# after which the next node is asked too, and for the pause after all nodes have refused.
+ALONG, SILENCE, PAUSE = 8, 6, 20
+# A node makes larger bodies wait behind uploads.
+BODY_BYTES_MAX = 16 * 1024
+# The most requests at a time: of one round, and of the releases when the client is closed.
+RENEWALS_MAX, RELEASES_MAX = 8, 32
+# A timer does not count the time for which the machine sleeps, so read the clock this often.
+SLEEP_S_MAX = 1.0
+
+
+@dataclass(frozen=True)
+class Renewed:
+    failed: list[Failure]
+
+
+class Keeper:
+    """The leases of a client in one process. `limit` is the longest wait for an answer that needs the leader."""
+
+    def __init__(self, exchange: Exchange, limit: float) -> None:
+        self.exchange = exchange
+        self.process = exchange.process
+        self.limit = limit
+        # The same for a try that should leave a silent node as soon as a wait does.
+        self.try_s = min(sum(long_poll(exchange.nodes, 0, limit)), limit)
+        self._scope = self.process.scope()
+        self._leases: set[Kept] = set()
+        self._older = OlderNodes()
+        self._watch = LockWatch(exchange, self._scope, limit, self._older, self._wake_by)
+        # Guards the start and the end of the loop.
+        self._mutex = threading.RLock()
+        self._loop_ended: Signal | None = None
+        self._wake, self._wakes_at = Signal(), math.inf
+
+    def add(self, lease: Kept) -> None:
+        self._scope.check()
+        with self._mutex:
+            self._leases.add(lease)
+            ended = None
+            if not self._loop_ended or self._loop_ended.is_set:
+                ended = self._loop_ended = Signal()
+        if ended:
+            try:
+                self.process.start(self._run(ended), ended)
+            except BaseException:
+                # The loop may run or not, so the next lease starts one that replaces it.
+                ended.set()
+                raise
+        self._wake_by(lease.due)
+        # `close` may have missed this lease.
+        self._scope.check()
+
+    def watch(self, lease: Kept) -> None:
+        self._watch.add(lease)
+
+    def remove(self, lease: Kept) -> None:
+        self._leases.discard(lease)
+        self._watch.remove(lease)
+        if not self._leases:
+            self._wake.set()
+
+    async def close(self) -> None:
+        """Ends all work of the client, and releases its leases."""
+        until = now() + self.limit
+
+        async def revoke(lease: Kept) -> None:
+            with suppress(Error):
+                await lease.revoke(until)
+
+        # Holders learn it first. A waiter must see the closed client before the end of its lease.
+        mine = [lease for lease in self._leases.copy() if lease.is_held and lease.give_up()]
+        leases = self._leases.copy()
+        with self.process.busy():
+            self.process.closed.set()
+            mine += [lease for lease in leases | self._leases if lease.give_up()]
+            await self.process.each(mine, revoke, RELEASES_MAX)
+        await self.process.settle(until)
+
+    def _wake_by(self, time: float) -> None:
+        if time < self._wakes_at:
+            self._wake.set()
+
+    async def _run(self, ended: Signal) -> None:
+        with suppress(Closed):
+            while self._loop_ended is ended:
+                # Any change during the pass wakes the loop again.
+                self._wake, self._wakes_at = Signal(), math.inf
+                with self._mutex:
+                    if not self._leases:
+                        self._loop_ended = None
+                        return
+                try:
+                    self._wakes_at = min(self._tend(), self._watch.tend(), now() + SLEEP_S_MAX)
+                except RuntimeError as why:
+                    LOG.debug("cannot begin a renewal: %s", why)
+                    self._wakes_at = now() + SLEEP_S_MAX / 10
+                await self._scope.wait(self._wake, self._wakes_at)
+
+    def _tend(self) -> float:
+        """Gives the signals and begins the round that are due. Returns when the next ones are."""
+        for lease in self._leases.copy():
+            lease.read_clock()
+        leases, time = self._leases.copy(), now()
+        if any(lease.due <= time for lease in leases):
+            due = [it for it in leases if it.due <= time + (0 if it.round else it.ttl / ALONG)]
+            for silent in {lease.unanswered_at for lease in due}:
+                if silent:
+                    self.exchange.nodes.turn_from(silent)
+            this = object()
+            for lease in due:
+                lease.round, lease.unanswered_at, lease.due = this, None, time + lease.ttl / SILENCE
+            due.sort(key=lambda lease: lease.ends)
+            self.process.start(self._round(due, this, self.exchange.nodes.current))
+        return min((min(lease.due, lease.next_signal) for lease in leases), default=time)
+
+    async def _round(self, leases: list[Kept], this: object, address: str) -> None:
+        is_older = address in self._older
+
+        async def renew(batch: list[Kept]) -> None:
+            # While the batch waited, a later round may have taken its leases.
+            if batch := [lease for lease in batch if lease.round is this and not lease.lost.is_set]:
+                with suppress(Closed):
+                    await self._renew(batch, this, address, is_older)
+
+        await self.process.each(([lease] for lease in leases) if is_older else batches(leases), renew, RENEWALS_MAX)
+
+    async def _renew(self, batch: list[Kept], this: object, address: str, is_older: bool) -> None:
+        asked = now()
+        for lease in batch:
+            lease.unanswered_at, lease.due = address, asked + lease.ttl / SILENCE
+        try:
+            failed = await (self._ask_older(batch[0], address) if is_older else self._ask(batch, address))
+        except Closed:
+            raise
+        except Error as error:
+            if not is_older and self._older.note(address, error):
+                for lease in batch:
+                    self._again(lease, this, now())
+            else:
+                self._refused(batch, this, address, error)
+            return
+        for lease in batch:
+            if (code := failed.get(lease.id)) is None:
+                lease.renewed(asked)
+                self._wake_by(lease.due)
+            elif code in GONE:
+                lease.lose(GONE[code])
+            else:
+                self._refused([lease], this, address, f"the node at {address} refuses it with {code!r}")
+
+    async def _ask(self, batch: list[Kept], address: str) -> dict[str, str]:
+        """Returns the code for each lease that was not renewed."""
+        call = Call("POST", "/v1/leases:renew", max(lease.ttl for lease in batch), True, body_of(batch), JSON)
+        answer = await (await self.exchange.open(call, address, self._scope)).json(Renewed)
+        return {failure.id: failure.code for failure in answer.failed}
+
+    async def _ask_older(self, lease: Kept, address: str) -> dict[str, str]:
+        try:
+            await (await self.exchange.open(Call("PUT", lease.path, lease.ttl, True), address, self._scope)).json(Lease)
+        except Error as error:
+            if is_unknown(error):
+                return {lease.id: "unknown_lease"}
+            raise
+        return {}
+
+    def _refused(self, batch: list[Kept], this: object, address: str, error: Error | str) -> None:
+        LOG.debug("a renewal of %d leases has failed: %s", len(batch), error)
+        nodes, time = self.exchange.nodes, now()
+        for lease in batch:
+            if lease.round:
+                lease.error = error
+            if lease.round is this:
+                nodes.turn_from(address)
+                lease.failures += 1
+                self._again(lease, this, time + (0 if lease.failures % nodes.count else lease.ttl / PAUSE))
+
+    def _again(self, lease: Kept, this: object, due: float) -> None:
+        if lease.round is this:
+            lease.unanswered_at, lease.due = None, due
+            self._wake_by(due)
+
+
+def batches(leases: list[Kept]) -> Iterator[list[Kept]]:
+    batch: list[Kept] = []
+    size = empty = len(body_of([]))
+    for lease in leases:
+        if batch and size + len(lease.json) > BODY_BYTES_MAX:
+            yield batch
+            batch, size = [], empty
+        batch.append(lease)
+        size += len(lease.json) + 1
+    yield batch

@@ -1,0 +1,91 @@
+"""Pool: the connections of a client in one process, and how many short requests use them at a time.
+
+No method's cost grows with the number of open requests.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections import OrderedDict, deque
+
+from .connection import Connection
+from .process import Process, Scope
+from .signals import Signal, now
+
+# The most short requests at a time, and the most idle connections to one node.
+REQUESTS_MAX = 64
+IDLE_S_MAX = 20.0
+
+
+class Pool:
+    def __init__(self, process: Process) -> None:
+        self.process = process
+        # When a node last carried out a short request.
+        self.answered = 0.0
+        # Reentrant, because a signal handler or the garbage collector can end a request.
+        self._mutex = threading.RLock()
+        # For each node: its idle connections with the times at which they expire, the oldest first.
+        self._idle: dict[str, deque[tuple[float, Connection]]] = {}
+        self._admitted: set[Signal] = set()
+        self._queue: OrderedDict[Signal, None] = OrderedDict()
+        process.closed.listen(self._expire)
+
+    def take(self, address: str, scope: Scope) -> Connection:
+        """An idle connection, or one that is not yet open. The end of the scope closes it, until `give_back`."""
+        scope.check()
+        self._expire()
+        while (connection := self._newest(address)) and not connection.is_quiet():
+            connection.close()
+        connection = connection or Connection(address, scope)
+        connection.scope = scope
+        for signal in scope.signals:
+            signal.listen(connection.close)
+        return connection
+
+    def give_back(self, connection: Connection) -> None:
+        for signal in connection.scope.signals:
+            signal.forget(connection.close)
+        # If the scope is over, another thread may be about to close the connection.
+        if connection.scope.is_over or not connection.recycle():
+            return connection.close()
+        with self._mutex:
+            self._idle.setdefault(connection.address, deque()).append((now() + IDLE_S_MAX, connection))
+        self._expire()
+
+    async def admit(self, ticket: Signal, scope: Scope, patience: float, until: float) -> None:
+        """Waits until a short request may begin, at most until this time. Always call `leave` afterwards.
+
+        If no request succeeds for `patience` seconds, this one begins anyway. Otherwise an outage
+        would make it wait for the timeouts of all requests before it.
+        """
+        scope.check()
+        with self._mutex:
+            self._queue[ticket] = None
+            self._advance()
+        began = now()
+        while not ticket.is_set and now() < (limit := min(max(began, self.answered) + patience, until)):
+            await scope.wait(ticket, limit)
+
+    def leave(self, ticket: Signal) -> None:
+        if not self.process.is_inherited:
+            with self._mutex:
+                self._queue.pop(ticket, None)
+                self._admitted.discard(ticket)
+                self._advance()
+
+    def _advance(self) -> None:
+        while self._queue and len(self._admitted) < REQUESTS_MAX:
+            ticket, _ = self._queue.popitem(last=False)
+            self._admitted.add(ticket)
+            ticket.set()
+
+    def _newest(self, address: str) -> Connection | None:
+        with self._mutex:
+            return idle.pop()[1] if (idle := self._idle.get(address)) else None
+
+    def _expire(self) -> None:
+        most = 0 if self.process.closed.is_set else REQUESTS_MAX
+        with self._mutex:
+            for idle in list(self._idle.values()):
+                while idle and (len(idle) > most or idle[0][0] <= now()):
+                    idle.popleft()[1].close()
