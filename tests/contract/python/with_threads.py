@@ -1,0 +1,161 @@
+"""The player with `Client`: alone, or as an application of gunicorn, with or without gevent.
+
+With `--preload`, the master imports this module and makes the client. Gevent patches the standard
+library only later, in the worker.
+"""
+
+import ctypes
+import os
+import sys
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any
+
+import dui
+from events import Reports, failing, fork, of_first_address, say, say_state, times
+
+CLIENT = dui.Client.from_env()
+FIRST = of_first_address(dui.Client)
+FOLLOWERS = Reports().followers
+LOCKS: dict[str, dui.Lock] = {}
+THREAD = threading.local()
+# The last release has no such function.
+LEFT: Callable[[float], float] = vars(dui.waiting).get("left", float)
+INSTANCES: list[dui.KeptInstance] = []
+# For each name: how to end its wait, and the event that lets its holder leave the `with`.
+CANCELS: dict[str, Callable[[], object]] = {}
+LEAVES: dict[str, threading.Event] = {}
+
+
+def left(until: float) -> float:
+    """Shortens the system calls of a thread that waits for a lock.
+
+    Only the main thread can run a signal handler. Another one gets an exception only between its system calls.
+    """
+    return min(LEFT(until), 0.1) if getattr(THREAD, "waits", False) else LEFT(until)
+
+
+vars(dui.waiting)["left"] = left
+
+
+def spawn(work: Callable[..., None], *words: Any) -> Callable[[], object]:
+    """Runs work in the background. Returns a function that raises an exception in it."""
+    if gevent := sys.modules.get("gevent"):
+        greenlet = gevent.spawn(work, *words)
+        gevent.sleep(0)
+        return lambda: greenlet.kill(gevent.Timeout(), block=False)
+    thread = threading.Thread(target=work, args=words, daemon=True)
+    thread.start()
+    return lambda: ctypes.pythonapi.PyThreadState_SetAsyncExc(
+        ctypes.c_ulong(thread.ident or 0), ctypes.py_object(SystemExit)
+    )
+
+
+def say_signals(name: str, lock: dui.Lock) -> None:
+    lock.ending()
+    say("stop", name)
+    lock.lost()
+    say("lost", name)
+
+
+def lock(name: str, *words: str, take: Callable[..., dui.Lock] = CLIENT.lock) -> None:
+    THREAD.waits = "gevent" not in sys.modules
+    with failing(name):
+        with take(name, **times(*words)) as held:
+            THREAD.waits = False
+            CANCELS.pop(name, None)
+            leave = LEAVES[name] = threading.Event()
+            LOCKS[name] = held
+            say("held", name, held.token)
+            spawn(say_signals, name, held)
+            leave.wait()
+        held.release()
+        say("released", name)
+
+
+def elect(name: str, *words: str) -> None:
+    lock(name, *words, take=lambda name, **options: CLIENT.campaign(name, "player", **options))
+
+
+def many(prefix: str, count: str, ttl: str) -> None:
+    taken: list[dui.Lock] = []
+    tried = threading.Semaphore(0)
+
+    def one(name: str) -> None:
+        held = None
+        with failing(name):
+            taken.append(held := CLIENT.lock(name, ttl=float(ttl)))
+        tried.release()
+        if held and held.lost():
+            say("lost", name)
+
+    for number in range(int(count)):
+        spawn(one, f"{prefix}{number}")
+    for _ in range(int(count)):
+        tried.acquire()
+    say("held", prefix, len(taken))
+
+
+def follow(prefix: str) -> None:
+    state: dict[str, bytes] = {}
+    with failing(prefix), FOLLOWERS[prefix] as revisions:
+        for updates in revisions:
+            say_state(prefix, state, updates)
+    say("ended", prefix)
+
+
+def observe(name: str) -> None:
+    with failing(name), FOLLOWERS[name] as leaders:
+        for leader in leaders:
+            say("leader", name, leader.token if leader else "-")
+    say("ended", name)
+
+
+def hold(name: str) -> None:
+    with failing(name):
+        INSTANCES.append(FIRST.keep_instance(dui.Registration(name, 80)))
+        say("held", name, 0)
+
+
+def forked(_: str) -> None:
+    if not (child := fork()):
+        with suppress(BaseException):
+            for each in [*LOCKS.values(), *FOLLOWERS.values(), *INSTANCES, FIRST, CLIENT]:
+                each.__exit__(None, None, None)
+        os._exit(0)
+    os.waitpid(child, 0)
+    say("forked", "-")
+
+
+def close(_: str) -> None:
+    FIRST.close()
+    CLIENT.close()
+    say("closed", "-")
+
+
+def play(line: str) -> None:
+    command, name, *words = line.split()
+    if command == "ready":
+        say("ready", "-")
+    elif command == "check":
+        say("certain", name, "yes" if name in LOCKS and LOCKS[name].is_certain else "no")
+    elif command == "release":
+        leave = LEAVES.pop(name, None)
+        leave.set() if leave else say("released", name)
+    elif command == "cancel":
+        CANCELS.pop(name, lambda: None)()
+    elif command in ("follow", "observe"):
+        FOLLOWERS[name] = CLIENT.follow_revisions(name) if command == "follow" else CLIENT.observe(name, retry=True)
+        CANCELS[name] = FOLLOWERS[name].close
+        spawn(follow if command == "follow" else observe, name)
+    elif command in ("lock", "elect"):
+        CANCELS[name] = spawn(lock if command == "lock" else elect, name, *words)
+    else:
+        spawn({"many": many, "hold": hold, "fork": forked, "close": close}[command], name, *words)
+
+
+def app(request: dict[str, Any], start_response: Callable[..., object]) -> list[bytes]:
+    play(request["wsgi.input"].read().decode())
+    start_response("204 No Content", [])
+    return []
