@@ -15,7 +15,8 @@ const (
 	// At a node, a larger body queues behind uploads.
 	renewalBytesMax = 16 << 10
 	// A node of an older release renews one lease for each request. It gets this many at a time.
-	singleRenewalsMax = 32
+	// With fewer than turnsMax, a program could take locks faster than it renews them.
+	singleRenewalsMax = turnsMax
 	// After this time, such a node may have been upgraded.
 	oldNodePeriod = time.Minute
 )
@@ -32,6 +33,7 @@ type renewal struct {
 	target *target
 	leases []*kept
 	list   leaseList
+	began  instant
 	// The longest time to live. A later answer helps no lease.
 	limit time.Duration
 }
@@ -90,7 +92,7 @@ func (k *keeper) renew(leases []*kept, now instant) {
 	}
 	target := k.targets[address]
 	for len(leases) > 0 {
-		r := &renewal{keeper: k, target: target}
+		r := &renewal{keeper: k, target: target, began: now}
 		for ; len(leases) > 0 && r.list.add(leases[0].wire, renewalBytesMax); leases = leases[1:] {
 			l := leases[0]
 			l.open, l.due = r, now.add(l.TTL/silenceShare)
@@ -160,8 +162,9 @@ func (r *renewal) sendSingly() {
 
 func (r *renewal) sendOne(ctx context.Context, c *Client, l *kept) error {
 	c.life.mutex.Lock()
-	// While this renewal waited for its turn, a later one may have taken over the lease.
-	isWanted := l.err == nil && l.open == r
+	// Only a success ends the need. If a later renewal took over, the lease would go to the end of
+	// the queue again and again.
+	isWanted := l.err == nil && l.ends < r.began.add(l.TTL)
 	c.life.mutex.Unlock()
 	if !isWanted {
 		return nil
@@ -189,7 +192,7 @@ func (r *renewal) handleAnswer(l *kept, sent instant, err error) {
 		r.handleRefusal(l, sent, err)
 	default:
 		l.extend(sent)
-		if l.open == r {
+		if l.open != nil && sent >= l.open.began {
 			l.open, l.refusals, l.due = nil, 0, sent.add(l.TTL/renewalShare)
 			r.keeper.wakeBy(l.due)
 		}
