@@ -23,10 +23,31 @@
 // request if the address has a name other than localhost. Otherwise a web page could
 // send such requests.
 //
-// Every method has a context, and ends when the context is done. A request also waits
-// at most 5 s for each answer; see Client.WithTimeout. Many goroutines can use one
-// Client at the same time. A Client does not have to be closed. A Watch, a Follow or a
-// HeldInstance ends with its context.
+// A request ends when its context is done; only a release goes on. It also waits at most 5 s
+// for each answer; see Client.WithTimeout. Many goroutines can use one Client at the same
+// time. A Watch, a follower or a HeldInstance ends with its context. [Client.Close] ends all
+// of them, and releases all locks. A client that holds nothing does not have to be closed.
+//
+// # Locks
+//
+// [Client.Lock] waits for a lock, and renews it in the background. Stop the work when
+// [Lock.Ending] is closed. When [Lock.Lost] is closed, another client may have the lock:
+//
+//	lock, err := client.Lock(ctx, "nightly", nil)
+//	...
+//	defer lock.Release(ctx)
+//	work, stop := context.WithCancel(ctx)
+//	defer stop()
+//	go func() { <-lock.Ending(); stop() }()
+//	return report(work, lock.Token)
+//
+// # Followers
+//
+// [Client.FollowRevisions] keeps a copy of consistent entries current, one whole revision at a
+// time. With [MayPass], a follower goes on in an outage, and ends after other errors.
+//
+// The client warns of lost locks and of followers that are behind, with package log.
+// [Client.WithLog] passes these reports to your own logger.
 //
 // # Services
 //
@@ -47,7 +68,8 @@
 //   - [*Problem]: a node refused the request. Its Code is a stable word for programs,
 //     and [CodeOf] returns it. Its Detail says what is wrong and what to do.
 //   - [*Error]: no node answered. Its Kind says whether a node may have carried the
-//     request out. It wraps the cause, so errors.Is finds the error of the context.
+//     request out. It wraps the cause, so errors.Is finds the error of the context,
+//     or [ErrClosed].
 //
 // For example:
 //

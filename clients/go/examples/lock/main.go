@@ -1,5 +1,5 @@
-// Lock runs a command while this program has a lock. If another client may have the
-// lock, it kills the command.
+// Lock runs a command while this program has a lock. If the lock is ending, it asks the
+// command to stop. If another client may have the lock, it kills the command.
 //
 //	go run ./examples/lock 127.0.0.1:7777 nightly ./report.sh
 //
@@ -48,26 +48,39 @@ func connect(address string) (*dui.Client, error) {
 }
 
 func run(client *dui.Client, name string, command []string) error {
-	lock, err := client.Lock(context.Background(), name, nil)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	lock, err := client.Lock(ctx, name, nil)
 	if err != nil {
 		return err
 	}
-	// If this program is stopped, it waits for the command before it releases the lock.
-	certain, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	go func() {
-		select {
-		case <-lock.Lost():
-			stop()
-		case <-certain.Done():
-		}
-	}()
-	process := exec.CommandContext(certain, command[0], command[1:]...)
-	process.Env = append(os.Environ(), fmt.Sprintf("DUI_TOKEN_REVISION=%d", lock.Token))
-	process.Stdout, process.Stderr = os.Stdout, os.Stderr
-	failed := process.Run()
-	if err := lock.Release(context.Background()); err != nil {
+	// The lock stays until the command has ended, also after a signal.
+	failed := supervise(ctx, lock, command)
+	if err := lock.Err(); err != nil {
+		failed = fmt.Errorf("the lock is lost: %w", err)
+	}
+	if err := lock.Release(ctx); failed == nil {
 		return err
 	}
 	return failed
+}
+
+func supervise(ctx context.Context, lock *dui.Lock, command []string) error {
+	process := exec.Command(command[0], command[1:]...)
+	process.Env = append(os.Environ(), fmt.Sprintf("DUI_TOKEN_REVISION=%d", lock.Token))
+	process.Stdout, process.Stderr = os.Stdout, os.Stderr
+	if err := process.Start(); err != nil {
+		return err
+	}
+	// The release closes both channels of the lock, so this goroutine always ends.
+	go func() {
+		select {
+		case <-lock.Ending():
+		case <-ctx.Done():
+		}
+		_ = process.Process.Signal(syscall.SIGTERM)
+		<-lock.Lost()
+		_ = process.Process.Kill()
+	}()
+	return process.Wait()
 }
