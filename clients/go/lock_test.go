@@ -2,6 +2,7 @@ package dui
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -181,4 +182,114 @@ func TestARenewalCountsAlthoughTheNextOneWasSentBeforeItsAnswer(t *testing.T) {
 			t.Fatal("the lease is lost")
 		}
 	}
+}
+
+func TestAReleaseWorksWithACancelledContextAndTwice(t *testing.T) {
+	_, client := startLed(t, "ann")
+	lock := must(client.Lock(soon(t), "a", long))
+	prints(t, "<nil> <nil> []", lock.Release(cancelled()), lock.Release(soon(t)), must(client.Leases(soon(t))))
+	prints(t, "true true true", isClosed(lock.Ending()), isClosed(lock.Lost()), lock.Err() == ErrReleased)
+}
+
+func TestAReleaseIsRepeatedAndALostAnswerIsNoFailure(t *testing.T) {
+	nodes, direct := startLed(t, "ann")
+	var tries atomic.Int64
+	client := clientAt(t, front(t, nodes[0], func(w http.ResponseWriter, r *http.Request, node http.Handler) {
+		if r.Method == http.MethodDelete {
+			switch tries.Add(1) {
+			case 1:
+				refuse(w, 429, CodeTooManyRequests)
+				return
+			case 2:
+				node.ServeHTTP(httptest.NewRecorder(), r)
+				panic(http.ErrAbortHandler)
+			}
+		}
+		node.ServeHTTP(w, r)
+	}))
+	lock := must(client.Lock(soon(t), "a", long))
+	prints(t, "<nil> []", lock.Release(soon(t)), must(direct.Leases(soon(t))))
+}
+
+func TestAReleaseGoesOnAfterItsCallerHasReturned(t *testing.T) {
+	nodes, direct := startLed(t, "ann")
+	returned := make(chan struct{})
+	client := clientAt(t, front(t, nodes[0], func(w http.ResponseWriter, r *http.Request, node http.Handler) {
+		if r.Method == http.MethodDelete {
+			<-returned
+		}
+		node.ServeHTTP(w, r)
+	}))
+	lock := must(client.Lock(soon(t), "a", long))
+	waiting, stopWaiting := context.WithCancel(soon(t))
+	wait := make(chan error)
+	go func() {
+		_, err := client.Lock(waiting, "a", long)
+		wait <- err
+	}()
+	eventually(t, "it waits", func() bool { return must(direct.Locks(soon(t)))[0].WaitingCount == 1 })
+	stopWaiting()
+	cancellation := <-wait
+	brief, cancel := context.WithTimeout(soon(t), 100*time.Millisecond)
+	defer cancel()
+	err := lock.Release(brief)
+	close(returned)
+	prints(t, "true true", errors.Is(cancellation, context.Canceled), errors.Is(err, context.DeadlineExceeded))
+	eventually(t, "both leases are revoked", func() bool { return len(must(direct.Leases(soon(t)))) == 0 })
+}
+
+func TestAWaiterQueuesAgainAfterAnOutageButNotAfterARevocation(t *testing.T) {
+	nodes, direct := startLed(t, "ann")
+	defer direct.Close()
+	var isCut atomic.Bool
+	client := clientAt(t, front(t, nodes[0], func(w http.ResponseWriter, r *http.Request, node http.Handler) {
+		if isCut.Load() {
+			refuse(w, 503, CodeNoLeader)
+		} else {
+			node.ServeHTTP(w, r)
+		}
+	}))
+	ctx := soon(t)
+	must(direct.Lock(ctx, "a", long))
+	wait := lockLater(t, client, direct, "a", &LockOptions{TTL: 2 * time.Second})
+	isCut.Store(true)
+	eventually(t, "its lease expires", func() bool { return must(direct.Locks(ctx))[0].WaitingCount == 0 })
+	isCut.Store(false)
+	eventually(t, "it waits again", func() bool { return len(wait) > 0 || must(direct.Locks(ctx))[0].WaitingCount == 1 })
+	prints(t, "0", len(wait))
+	must(0, direct.RevokeLease(ctx, must(direct.Locks(ctx))[0].Waiting[0].Lease))
+	prints(t, "unknown_lease", CodeOf(<-wait))
+}
+
+func TestAWaiterWithOtherNodesAsksInShortRounds(t *testing.T) {
+	nodes, direct := startLed(t, "ann")
+	defer direct.Close()
+	rounds := make(chan string, 100)
+	address := front(t, nodes[0], func(w http.ResponseWriter, r *http.Request, node http.Handler) {
+		if strings.HasSuffix(r.URL.Path, "/acquire") {
+			rounds <- r.URL.Query().Get("wait")
+		}
+		node.ServeHTTP(w, r)
+	})
+	client := must(fromEnv(t, "DUI_ADDR="+address+","+nodes[0].client))
+	defer client.Close()
+	must(direct.Lock(soon(t), "a", long))
+	lockLater(t, client, direct, "a", long)
+	prints(t, "1000ms", <-rounds)
+	prints(t, "3000ms", <-rounds)
+}
+
+func TestAWaiterNamesTheKeyThatBlocksIt(t *testing.T) {
+	_, client := startLed(t, "ann")
+	client, warned := warnings(client)
+	defer client.Close()
+	write(t, client, "+report/last")
+	done := make(chan error)
+	go func() {
+		_, err := client.Lock(soon(t), "report", nil)
+		done <- err
+	}()
+	contains(t, receive(t, "a warning", warned), `lock "report"`, "report/last")
+	write(t, client, "-report/last")
+	prints(t, "<nil> 0", <-done, len(warned))
 }

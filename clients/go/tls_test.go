@@ -99,3 +99,25 @@ func TestWithACAOnlyLoopbackIsPlainByDefault(t *testing.T) {
 		prints(t, base, must(fromEnv(t, "DUI_ADDR="+given+",b:1", "DUI_CA_FILE="+ca)).Address())
 	}
 }
+
+func TestAClientCertificateIsUsedOrTheCallFails(t *testing.T) {
+	file := selfSigned(t)
+	ann := start(t, newCluster(), "ann", "--tls-cert", file("server.pem"), "--tls-key", file("server.key"),
+		"--client-ca", file("ca.pem"), "--token-file", file("tokens"))
+	with := func(address string) (*Client, error) {
+		return fromEnv(t, "DUI_ADDR="+address, "DUI_CA_FILE="+file("ca.pem"),
+			"DUI_CLIENT_CERT="+file("client.pem"), "DUI_CLIENT_KEY="+file("client.key"))
+	}
+	client := must(with("localhost:" + ann.port()))
+	prints(t, "https://localhost:"+ann.port(), client.Address())
+	must(client.Self(soon(t)))
+	reversed := must(must(clientAt(t, ann.client).WithCertificateFiles(file("client.pem"), file("client.key"))).WithCAFile(file("ca.pem")))
+	must(reversed.Self(soon(t)))
+
+	_, atOnce := with(ann.client + ",http://" + ann.client)
+	_, later := clientAt(t, "http://"+ann.client).WithTLSConfig(client.tlsConfig()).Self(soon(t))
+	for _, err := range []error{atOnce, later} {
+		prints(t, "true", kindOf(err) == BadAddress)
+		contains(t, err.Error(), "a client certificate needs TLS")
+	}
+}
