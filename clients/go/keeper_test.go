@@ -163,6 +163,24 @@ func TestAnOldNodeIsAskedOnceForTheNewRenewal(t *testing.T) {
 	prints(t, "unknown_lease", CodeOf(lock.Err()))
 }
 
+func TestAnOldNodeAtItsLimitStillRenews(t *testing.T) {
+	nodes, _ := startLed(t, "ann")
+	var singly atomic.Int64
+	client := clientAt(t, front(t, nodes[0], func(w http.ResponseWriter, r *http.Request, node http.Handler) {
+		if strings.HasPrefix(r.URL.Path, "/v1/leases:") {
+			refuse(w, 429, CodeTooManyRequests)
+			return
+		}
+		if isRenewal(r) {
+			singly.Add(1)
+		}
+		node.ServeHTTP(w, r)
+	}))
+	lock := must(client.Lock(soon(t), "a", short))
+	eventually(t, "it is renewed, or lost", func() bool { return singly.Load() >= 5 || lock.Err() != nil })
+	prints(t, "<nil>", lock.Err())
+}
+
 func TestEachCopyRenewsWithItsOwnToken(t *testing.T) {
 	renewed := make(chan string, 100)
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

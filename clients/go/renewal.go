@@ -25,7 +25,9 @@ const (
 type target struct {
 	address  string
 	oldUntil instant
-	singles  turns
+	// Whether it has ever renewed several leases in one request.
+	isNew   bool
+	singles turns
 }
 
 type renewal struct {
@@ -79,6 +81,10 @@ func (f leaseFailure) problem() *Problem {
 // isGone returns whether a node says that a lease, or the key of its lock, no longer exists.
 func isGone(err error) bool { return CodeOf(err) == CodeUnknownLease || CodeOf(err) == CodeLockLost }
 
+func isBusy(err error) bool {
+	return CodeOf(err) == CodeOverloaded || CodeOf(err) == CodeTooManyRequests
+}
+
 // isOldNode returns whether the node lacks the route.
 func isOldNode(err error) bool {
 	return CodeOf(err) == CodeUnknownPath || CodeOf(err) == CodeWrongMethod
@@ -117,10 +123,7 @@ func (r *renewal) sendTogether() bool {
 	answer, err := once[struct {
 		Failed []leaseFailure `json:"failed"`
 	}](r.keeper.ctx, c, request, r.target.address, r.limit)
-	if isOldNode(err) {
-		c.life.mutex.Lock()
-		defer c.life.mutex.Unlock()
-		r.target.oldUntil = clock().add(oldNodePeriod)
+	if r.findsOldNode(err) {
 		return false
 	}
 	failed := map[string]error{}
@@ -137,6 +140,23 @@ func (r *renewal) sendTogether() bool {
 	}
 	c.life.mutex.Unlock()
 	r.report(err)
+	return true
+}
+
+func (r *renewal) findsOldNode(err error) bool {
+	life := r.keeper.client.life
+	life.mutex.Lock()
+	defer life.mutex.Unlock()
+	switch {
+	case isOldNode(err):
+		r.target.isNew, r.target.oldUntil = false, clock().add(oldNodePeriod)
+	case isBusy(err) && !r.target.isNew:
+		// An older node keeps no room for this route, so it applies its limits before it says 404.
+		r.target.oldUntil = clock().add(r.limit / silenceShare)
+	default:
+		r.target.isNew = r.target.isNew || err == nil
+		return false
+	}
 	return true
 }
 

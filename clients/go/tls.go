@@ -21,7 +21,7 @@ import (
 // begins with http://, each call fails with an *Error of kind BadAddress.
 func (c *Client) WithTLSConfig(config *tls.Config) *Client {
 	other := *c
-	other.connect(config)
+	other.connect(insisting(config))
 	if config == nil {
 		return &other
 	}
@@ -29,6 +29,18 @@ func (c *Client) WithTLSConfig(config *tls.Config) *Client {
 		other.nodes = c.nodes.secured(hasCertificate)
 	}
 	return &other
+}
+
+// insisting returns a configuration that always sends its only certificate. By default, Go sends
+// none if the node names other authorities, and the node would then take the client for a stranger.
+func insisting(config *tls.Config) *tls.Config {
+	if config == nil || len(config.Certificates) != 1 || config.GetClientCertificate != nil {
+		return config
+	}
+	config = config.Clone()
+	identity := &config.Certificates[0]
+	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return identity, nil }
+	return config
 }
 
 // secured returns the nodes for a client with a CA, or with a certificate of its own.
@@ -87,7 +99,7 @@ func (c *Client) WithCertificateFiles(certificate, key string) (*Client, error) 
 		return nil, err
 	}
 	config := c.tlsConfig()
-	config.Certificates = []tls.Certificate{identity}
+	config.Certificates, config.GetClientCertificate = []tls.Certificate{identity}, nil
 	other := c.WithTLSConfig(config)
 	if other.nodes.unusable != nil {
 		return nil, other.nodes.unusable

@@ -1,8 +1,12 @@
 package dui
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -98,6 +102,20 @@ func TestWithACAOnlyLoopbackIsPlainByDefault(t *testing.T) {
 		prints(t, must(baseURL(given)), first.WithTLSConfig(nil).Address())
 		prints(t, base, must(fromEnv(t, "DUI_ADDR="+given+",b:1", "DUI_CA_FILE="+ca)).Address())
 	}
+}
+
+func TestACertificateIsSentEvenIfTheNodeNamesAnotherAuthority(t *testing.T) {
+	file := selfSigned(t)
+	node := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprintf(w, `{"name":"%d"}`, len(r.TLS.PeerCertificates))
+	}))
+	node.TLS = &tls.Config{ClientAuth: tls.RequestClientCert, ClientCAs: x509.NewCertPool()}
+	node.TLS.ClientCAs.AddCert(&x509.Certificate{Raw: []byte("a"), RawSubject: []byte("another")})
+	node.StartTLS()
+	defer node.Close()
+	client := clientAt(t, node.URL).WithTLSConfig(node.Client().Transport.(*http.Transport).TLSClientConfig)
+	client = must(client.WithCertificateFiles(file("client.pem"), file("client.key")))
+	prints(t, "1", must(client.Self(soon(t))).Name)
 }
 
 func TestAClientCertificateIsUsedOrTheCallFails(t *testing.T) {

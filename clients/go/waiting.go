@@ -101,8 +101,7 @@ func (w *waiter) grant(ctx context.Context, isFirst bool) (*kept, error) {
 		if err == nil {
 			return lease, nil
 		}
-		isBusy := CodeOf(err) == CodeOverloaded || CodeOf(err) == CodeTooManyRequests
-		if ctx.Err() == nil && (w.isTry || !MayPass(err) || isFirst && !isBusy) {
+		if ctx.Err() == nil && (w.isTry || !MayPass(err) || isFirst && !isBusy(err)) {
 			return nil, err
 		}
 		if !w.pause(ctx, failures, err) {
