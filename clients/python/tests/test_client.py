@@ -395,22 +395,25 @@ def test_the_package_has_the_version_of_dui():
 
 def test_every_call_in_the_documentation_fits_its_method():
     class Signatures:
-        """Has the methods of a client. They only check their arguments."""
+        """Has the methods of a class. They only check their arguments."""
+
+        def __init__(self, kind, **fields):
+            vars(self).update(fields, kind=kind)
 
         def __getattr__(self, name):
-            method = inspect.signature(getattr(dui.Client, name))
+            method = inspect.signature(getattr(self.kind, name))
             return lambda *args, **options: method.bind(self, *args, **options)
 
     class Names(dict):
-        """Returns a value for any name."""
+        """Returns a value for any name. It can also stand for a lock."""
 
         def __missing__(self, name):
-            return SimpleNamespace(value=name, id=name)
+            return Signatures(dui.Leadership, value=name, id=name)
 
     signature = inspect.signature(dui.Client)
     operations = {"Operation": dui.Operation, "TxnOperation": dui.TxnOperation, "Compare": dui.Compare}
     operations |= {"Registration": dui.Registration, "ServiceCheck": dui.ServiceCheck}
-    names = Names(client=Signatures(), dui=SimpleNamespace(Client=signature.bind, **operations))
+    names = Names(client=Signatures(dui.Client), dui=SimpleNamespace(Client=signature.bind, **operations))
     rows = [line.split(" | ") for line in (REPO / "docs" / "api.md").read_text(encoding="utf-8").splitlines()]
     calls = [call for row in rows if len(row) == 5 for call in re.findall("`(.+?)`", row[3]) if "(" in call]
     assert len(calls) > 35

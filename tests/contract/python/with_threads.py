@@ -8,6 +8,7 @@ import ctypes
 import os
 import sys
 import threading
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
@@ -79,22 +80,29 @@ def elect(name: str, *words: str) -> None:
 
 
 def many(prefix: str, count: str, ttl: str) -> None:
+    names = [f"{prefix}{number}" for number in range(int(count))]
     taken: list[dui.Lock] = []
-    tried = threading.Semaphore(0)
+    done = threading.Semaphore(0)
+    # Thousands of greenlets are usual. Thousands of threads would only fight for the interpreter.
+    workers = len(names) if "gevent" in sys.modules else 100
 
-    def one(name: str) -> None:
-        held = None
-        with failing(name):
-            taken.append(held := CLIENT.lock(name, ttl=float(ttl)))
-        tried.release()
-        if held and held.lost():
-            say("lost", name)
+    def take(share: list[str]) -> None:
+        for name in share:
+            with failing(name):
+                taken.append(CLIENT.lock(name, ttl=float(ttl)))
+        done.release()
 
-    for number in range(int(count)):
-        spawn(one, f"{prefix}{number}")
-    for _ in range(int(count)):
-        tried.acquire()
+    for first in range(workers):
+        spawn(take, names[first::workers])
+    for _ in range(workers):
+        done.acquire()
     say("held", prefix, len(taken))
+    held = set(taken)
+    while held:
+        time.sleep(0.1)
+        for lost in [it for it in held if not it.is_certain]:
+            held.remove(lost)
+            say("lost", lost.name)
 
 
 def follow(prefix: str) -> None:
@@ -134,6 +142,9 @@ def close(_: str) -> None:
     say("closed", "-")
 
 
+OTHERS: dict[str, Callable[..., None]] = {"many": many, "hold": hold, "fork": forked, "close": close}
+
+
 def play(line: str) -> None:
     command, name, *words = line.split()
     if command == "ready":
@@ -152,7 +163,7 @@ def play(line: str) -> None:
     elif command in ("lock", "elect"):
         CANCELS[name] = spawn(lock if command == "lock" else elect, name, *words)
     else:
-        spawn({"many": many, "hold": hold, "fork": forked, "close": close}[command], name, *words)
+        spawn(OTHERS[command], name, *words)
 
 
 def app(request: dict[str, Any], start_response: Callable[..., object]) -> list[bytes]:

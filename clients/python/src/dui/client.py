@@ -742,7 +742,7 @@ class Client(Api):
         """Releases the client's locks and leases, ends its instances, and closes its connections.
 
         Followers end without an error. Waits and other calls raise `Closed`, now and later. If
-        no node answers, this takes at most `timeout` and 4 s.
+        no node answers, this takes at most `timeout` and 5 s.
         """
         finish(self._keeper.get().close())
 

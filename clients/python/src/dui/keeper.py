@@ -30,7 +30,9 @@ ALONG, SILENCE, PAUSE = 8, 6, 20
 # A node makes larger bodies wait behind uploads.
 BODY_BYTES_MAX = 16 * 1024
 # The most requests at a time: of one round, and of the releases when the client is closed.
-RENEWALS_MAX, RELEASES_MAX = 8, 32
+RENEWALS_MAX, RELEASES_MAX = 8, 64
+# When the time for these releases is over, their threads or tasks need a moment to end.
+SETTLE_S = 0.5
 # A timer does not count the time for which the machine sleeps, so read the clock this often.
 SLEEP_S_MAX = 1.0
 
@@ -95,12 +97,14 @@ class Keeper:
 
         # Holders learn it first. A waiter must see the closed client before the end of its lease.
         mine = [lease for lease in self._leases.copy() if lease.is_held and lease.give_up()]
-        leases = self._leases.copy()
-        with self.process.busy():
-            self.process.closed.set()
-            mine += [lease for lease in leases | self._leases if lease.give_up()]
-            await self.process.each(mine, revoke, RELEASES_MAX)
-        await self.process.settle(until)
+        try:
+            with self.process.busy():
+                self.process.closed.set()
+                mine += [lease for lease in self._leases.copy() if lease.give_up()]
+                await self.process.each(mine, revoke, RELEASES_MAX)
+            await self.process.settle(until + SETTLE_S)
+        finally:
+            self.process.ended.set()
 
     def _wake_by(self, time: float) -> None:
         if time < self._wakes_at:

@@ -23,8 +23,9 @@ from .watch import PULSE, silence_s_max
 
 # A lock joins after this time, so that short locks cost nothing.
 AGE_S = 0.1
-# The least time between two streams.
-REOPEN_S = 0.25
+# The least time between two streams, and more for each lock. A node checks all locks of a new
+# stream, so a program that takes thousands would otherwise keep it busy with that.
+REOPEN_S, REOPEN_S_PER_LOCK = 0.25, 0.001
 # What a node accepts in one request.
 LOCKS_MAX, BODY_BYTES_MAX = 10_000, 8_000_000
 # A stream that has lasted this long ends the back-off.
@@ -111,7 +112,8 @@ class LockWatch:
         first = self._address or nodes.current
         if address := next((it for it in [first, *nodes.after(first)] if it not in self._older), None):
             self._stop.set()
-            self._watched, self._address, self._not_before = wanted, address, time + REOPEN_S
+            self._watched, self._address = wanted, address
+            self._not_before = time + REOPEN_S + REOPEN_S_PER_LOCK * len(wanted)
             self._stop = Signal()
             leases = list(wanted.values())
             self._scope.process.start(self._stream(address, body_of(leases), self._stop))

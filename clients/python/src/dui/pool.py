@@ -28,7 +28,7 @@ class Pool:
         self._idle: dict[str, deque[tuple[float, Connection]]] = {}
         self._admitted: set[Signal] = set()
         self._queue: OrderedDict[Signal, None] = OrderedDict()
-        process.closed.listen(self._expire)
+        process.ended.listen(self._expire)
 
     def take(self, address: str, scope: Scope) -> Connection:
         """An idle connection, or one that is not yet open. The end of the scope closes it, until `give_back`."""
@@ -84,7 +84,7 @@ class Pool:
             return idle.pop()[1] if (idle := self._idle.get(address)) else None
 
     def _expire(self) -> None:
-        most = 0 if self.process.closed.is_set else REQUESTS_MAX
+        most = 0 if self.process.ended.is_set else REQUESTS_MAX
         with self._mutex:
             for idle in list(self._idle.values()):
                 while idle and (len(idle) > most or idle[0][0] <= now()):

@@ -46,7 +46,8 @@ class Process:
 
     def __init__(self, runtime: Runtime) -> None:
         self.runtime = runtime
-        self.closed = Signal()
+        # The client is being closed, and that is done. In between, releases share its connections.
+        self.closed, self.ended = Signal(), Signal()
         self.warn = Warnings().warn
         self._pid = os.getpid()
         # For each piece of work that runs: the signal of its end.
