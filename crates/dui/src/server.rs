@@ -160,8 +160,9 @@ impl Server {
         }
     }
 
-    /// Leaves the cluster, closes all ports, and unlocks the data directory. It waits only a second
-    /// for the last writes, so a disk that hangs can keep the directory locked.
+    /// Releases the locks and leases of this program, leaves the cluster, closes all ports, and unlocks
+    /// the data directory. It waits only a second for the last writes, so a disk that hangs can keep
+    /// the directory locked.
     ///
     /// # Errors
     /// [`Error::Unconfirmed`] if no other member has confirmed in time, [`Error::Stopped`] if the
@@ -169,7 +170,9 @@ impl Server {
     pub async fn shutdown(mut self) -> Result<(), Error> {
         self.http.drain().await;
         self.backups.abort_all();
-        _ = timeout(LAST_WRITE, self.services().save_whole()).await;
+        let store = self.consistent();
+        let last = async { tokio::join!(self.services().save_whole(), store.revoke_kept_leases()) };
+        _ = timeout(LAST_WRITE, last).await;
         let both = async { tokio::join!(leave(&self.handle), self.http.finish_requests()).0 };
         let left = timeout(self.leave_timeout + LEAVE_MARGIN, both).await;
         let stop = async {

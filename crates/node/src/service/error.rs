@@ -146,6 +146,15 @@ impl Error {
             )
     }
 
+    /// Whether the error is transient, so that the same request may succeed later.
+    pub fn may_pass(&self) -> bool {
+        let is_busy = matches!(
+            self,
+            Self::TimedOut | Self::Overloaded | Self::Limited(Limit::Turn, _)
+        );
+        is_busy || self.is_undelivered() || self.is_interruption()
+    }
+
     /// If the error refuses the caller, its code in the API and in the metrics.
     pub fn denial(&self) -> Option<&'static str> {
         use AuthError::{Forbidden, NoPassword, NoUser, WrongPassword, WrongToken};

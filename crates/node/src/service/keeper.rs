@@ -27,7 +27,9 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 pub struct Lease {
     pub(super) service: Service,
     id: i64,
+    ttl: Duration,
     /// Until when the lease cannot expire, on the monotonic clock. Once it has passed, it stays.
+    /// Zero if the lease or its lock has ended before that time.
     safe_until: watch::Sender<Duration>,
     tasks: JoinSet<()>,
     is_revoked: bool,
@@ -53,12 +55,29 @@ impl Service {
         let mut lease = Lease {
             service: self.clone(),
             id,
+            ttl,
             safe_until,
             tasks: JoinSet::new(),
             is_revoked: false,
         };
         lease.lose_after(renewing);
+        let (service, safe_until) = (self.clone(), lease.safe_until.clone());
+        let mut closing = self.state().closing.subscribe();
+        let closed = async move {
+            if closing.wait_for(|is_closing| *is_closing).await.is_ok() {
+                safe_until.send_replace(Duration::ZERO);
+                let _ = service.revoke(id).await;
+            }
+        };
+        lease.tasks.spawn_on(closed, &self.state().runtime);
         Ok(lease)
+    }
+
+    /// Revokes each [`Lease`] of this node, also those that were dropped a moment ago.
+    #[doc(hidden)]
+    pub async fn revoke_kept_leases(&self) {
+        self.state().closing.send_replace(true);
+        self.state().closing.closed().await;
     }
 }
 
@@ -75,9 +94,37 @@ impl Lease {
 
     /// Waits until [`Self::is_lost`] holds. Safe to cancel.
     pub async fn lost(&self) {
+        self.nearly_lost(Duration::ZERO).await;
+    }
+
+    /// Waits until it is time to stop the work: the lease is lost, or could expire within a third of
+    /// its time to live. Safe to cancel.
+    pub async fn ending(&self) {
+        self.nearly_lost(self.notice()).await;
+    }
+
+    pub(super) fn is_ending(&self) -> bool {
+        *self.safe_until.borrow() <= clock::mono() + self.notice()
+    }
+
+    /// Whether the lease is lost only because no renewal has succeeded in time.
+    pub(super) fn has_lapsed(&self) -> bool {
+        self.is_lost() && !self.safe_until.borrow().is_zero()
+    }
+
+    /// How long [`Self::ending`] comes before [`Self::lost`].
+    fn notice(&self) -> Duration {
+        self.ttl / 3 - (self.ttl - safe(self.ttl))
+    }
+
+    async fn nearly_lost(&self, margin: Duration) {
         let mut changes = self.safe_until.subscribe();
-        while !self.is_lost() {
-            let left = changes.borrow_and_update().saturating_sub(clock::mono());
+        loop {
+            let until = *changes.borrow_and_update();
+            let left = until.saturating_sub(clock::mono() + margin);
+            if left.is_zero() {
+                return;
+            }
             let _ = timeout(left.min(LOOK_EVERY), changes.changed()).await;
         }
     }
@@ -109,7 +156,11 @@ impl Lease {
                 () = task => {}
                 () = core.stopped() => {}
             }
-            safe_until.send_replace(Duration::ZERO);
+            safe_until.send_modify(|until| {
+                if *until > clock::mono() {
+                    *until = Duration::ZERO;
+                }
+            });
         };
         self.tasks.spawn_on(task, &self.service.state().runtime);
     }
@@ -119,11 +170,12 @@ impl Drop for Lease {
     fn drop(&mut self) {
         if !self.is_revoked {
             let (service, id) = (self.service.clone(), self.id);
-            // If this fails, the lease expires.
-            self.service
-                .state()
-                .runtime
-                .spawn(async move { service.revoke(id).await });
+            let awaited = service.state().closing.subscribe();
+            self.service.state().runtime.spawn(async move {
+                // If this fails, the lease expires.
+                let _ = service.revoke(id).await;
+                drop(awaited);
+            });
         }
     }
 }

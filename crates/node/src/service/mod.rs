@@ -58,9 +58,13 @@ pub use keeper::Lease;
 pub use leases::{LeaseId, LeaseList, LeaseQuery, LeaseState, RENEWALS_MAX, Renewed};
 pub use lock::election::{Announced, Campaign, Elected};
 pub use lock::guard::Lock;
+#[doc(hidden)]
+pub use lock::holding;
 pub use lock::queue::{Place, lock_key};
 pub use lock::rounds::{Standing, Wanted};
 pub use lock::shown::{Looked, Queue, Queues, Shown};
+#[doc(hidden)]
+pub use lock::{queue::is_stray, rounds::Round};
 pub use reply::{Encoded, Reply};
 pub use rights::accounts::{AccountQuery, Accounts};
 pub use rights::identity::{Granted, Identity, Sender};

@@ -43,6 +43,8 @@ pub(crate) struct State {
     pub(super) top: Latest,
     /// What the writes in progress add to the store.
     pub(super) pending_bytes: Arc<Mutex<Shares>>,
+    /// Turns true when the program closes its node. Each lease that is not revoked yet has a receiver.
+    pub(super) closing: watch::Sender<bool>,
     /// The runtime of the node. That of a caller may shut down before the node stops.
     pub(super) runtime: Handle,
 }
@@ -71,6 +73,7 @@ impl State {
             passwords: Passwords::new(),
             top: Latest::default(),
             pending_bytes: Arc::default(),
+            closing: watch::Sender::default(),
             runtime: Handle::current(),
         })
     }

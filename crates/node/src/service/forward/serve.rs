@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use dui_kv::{Adoption, AuthChange, Change, LeaseIds, Once, RangeRequest, TxnRequest};
+use dui_kv::{Adoption, AuthChange, Change, Once, RangeRequest, TxnRequest};
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt};
 use prost::bytes::Bytes;
@@ -22,6 +22,7 @@ use crate::service::entries::Write;
 use crate::service::error::{Error, Limit};
 use crate::service::leases::{AllLeases, LeaseQuery};
 use crate::service::lock::election::{Campaign, LeaderOf};
+use crate::service::lock::holding::CheckedRenewal;
 use crate::service::lock::rounds::Wanted;
 use crate::service::lock::shown::{AllQueues, Looked};
 use crate::service::maintenance::{Backup, HashKvRequest, MoveLeaderRequest, Snapshot};
@@ -148,7 +149,7 @@ impl<'a> Request<'a> {
             Method::Alarm => self.write(Change::Alarm(decode(bytes)?))?,
             Method::Grant => self.write(Change::Grant(decode(bytes)?))?,
             Method::Revoke => self.write(Change::Revoke(decode(bytes)?))?,
-            Method::Renew => self.call::<LeaseIds>(decode(bytes)?),
+            Method::Renew => self.call::<CheckedRenewal>(decode(bytes)?),
             Method::TimeToLive => self.call::<LeaseQuery>(decode(bytes)?),
             Method::Leases => self.call(AllLeases {}),
             Method::Campaign => self.call::<Campaign>(decode(bytes)?),

@@ -6,14 +6,16 @@ use dui_kv::{Compare, FilterType, Operation, WatchCreateRequest};
 use tokio::time::sleep;
 
 use super::queue::{Place, one};
-use super::rounds::Wanted;
+use super::rounds::{Round, Wanted};
 use crate::service::access::Service;
 use crate::service::entries::put;
-use crate::service::error::{Error, Limit};
+use crate::service::error::Error;
 use crate::service::keeper::{Lease, RETRY_AFTER};
 
 /// How long one request waits for the lock.
-const ROUND_MS: u64 = 60_000;
+const ROUND_MS: u64 = 20_000;
+/// The first request is short, so that a stray key is reported soon.
+const FIRST_ROUND_MS: u64 = 1_000;
 
 /// A held lock, or the leadership of an election. The node renews its lease. Dropping it releases
 /// the lock in the background.
@@ -26,7 +28,8 @@ pub struct Lock {
 
 impl Service {
     /// Waits for the lock `name`. If this program dies, the lock is free after `ttl`. Dropping the
-    /// future leaves the queue. `dui lock` and clients of etcd wait in the same queue.
+    /// future leaves the queue. `dui lock` and clients of etcd wait in the same queue. Once the wait
+    /// has begun, it outlasts any time without a leader.
     pub async fn lock(&self, name: impl Into<Vec<u8>>, ttl: Duration) -> Result<Lock, Error> {
         self.elect(name, Vec::new(), ttl).await
     }
@@ -40,26 +43,25 @@ impl Service {
         ttl: Duration,
     ) -> Result<Lock, Error> {
         let mut lease = self.lease(ttl).await?;
-        let wanted = Wanted {
+        let mut wanted = Wanted {
             name: name.into(),
             lease: lease.id(),
             value: value.into(),
             slots: 1,
-            wait_ms: ROUND_MS,
+            wait_ms: FIRST_ROUND_MS,
         };
         let standing = loop {
-            tokio::select! {
-                biased;
-                () = lease.lost() => return Err(Error::LockLost),
-                standing = self.wait(wanted.clone()) => match standing {
-                    Ok(standing) if standing.is_held => break standing,
-                    Ok(_) | Err(Error::Limited(Limit::Turn, _)) => {}
-                    // The place in the queue lasts as long as the lease.
-                    Err(error) if error.is_undelivered() || error.is_interruption() || error == Error::TimedOut => sleep(RETRY_AFTER).await,
-                    Err(Error::Refused(dui_kv::Error::LeaseNotFound)) => return Err(Error::LockLost),
-                    Err(error) => return Err(error),
-                },
+            match self.hold_on(&lease, &mut wanted).await {
+                Err(Error::LockLost) if lease.has_lapsed() => {}
+                held => break held?,
             }
+            lease = loop {
+                match self.lease(ttl).await {
+                    Err(error) if error.may_pass() => sleep(RETRY_AFTER).await,
+                    lease => break lease?,
+                }
+            };
+            wanted.lease = lease.id();
         };
         let place = Place {
             name: wanted.name,
@@ -74,6 +76,36 @@ impl Service {
             }
         });
         Ok(Lock { lease, place })
+    }
+
+    /// Waits until `lease` holds the lock, with enough time left to begin the work.
+    async fn hold_on(&self, lease: &Lease, wanted: &mut Wanted) -> Result<Round, Error> {
+        let mut reported = None;
+        loop {
+            let round = tokio::select! {
+                biased;
+                () = lease.lost() => return Err(Error::LockLost),
+                round = self.round(wanted.clone()) => round,
+            };
+            wanted.wait_ms = ROUND_MS;
+            match round {
+                Ok(round) if round.is_held && !lease.is_ending() => return Ok(round),
+                Ok(round) if round.is_held => sleep(RETRY_AFTER).await,
+                Ok(Round { stray, .. }) => {
+                    if let Some(key) = stray.as_ref().filter(|_| stray != reported) {
+                        tracing::warn!(
+                            target: "dui", event = "lock_blocked", key = %String::from_utf8_lossy(key),
+                            remedy = "each key under NAME/ holds the lock NAME: move this key elsewhere, or give the lock another name",
+                        );
+                    }
+                    reported = stray;
+                }
+                // The place in the queue lasts as long as the lease.
+                Err(error) if error.may_pass() => sleep(RETRY_AFTER).await,
+                Err(Error::Refused(dui_kv::Error::LeaseNotFound)) => return Err(Error::LockLost),
+                Err(error) => return Err(error),
+            }
+        }
     }
 }
 
@@ -102,6 +134,12 @@ impl Lock {
     /// Waits until [`Self::is_lost`] holds. Safe to cancel.
     pub async fn lost(&self) {
         self.lease.lost().await;
+    }
+
+    /// Waits until it is time to stop the work: the lock is lost, or could expire within a third of
+    /// its time to live. Safe to cancel.
+    pub async fn ending(&self) {
+        self.lease.ending().await;
     }
 
     /// Writes an entry only if the lock is still held. Returns the revision of the write.

@@ -2,6 +2,7 @@
 
 pub(super) mod election;
 pub(super) mod guard;
+pub mod holding;
 pub(super) mod order;
 pub(super) mod queue;
 mod reading;

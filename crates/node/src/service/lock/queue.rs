@@ -434,6 +434,13 @@ pub fn lock_key(name: &str, lease: i64) -> String {
     format!("{name}{}", end_of_key(lease))
 }
 
+/// Whether `key` is in the queue `name`, but is not the place of one of its clients. Such a key still
+/// holds the lock in its turn, because etcd's clients count each key with the prefix.
+pub fn is_stray(name: &[u8], key: &[u8], lease: i64) -> bool {
+    let end = key.strip_prefix(name).filter(|end| end.starts_with(b"/"));
+    end.is_some_and(|end| end != end_of_key(lease).as_bytes())
+}
+
 /// A request that reads one key.
 pub(super) fn one(key: &[u8]) -> RangeRequest {
     RangeRequest {

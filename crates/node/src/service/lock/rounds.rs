@@ -9,9 +9,11 @@
 
 use std::time::Duration;
 
+use dui_kv::Record;
 use prost::Message;
 
-use super::queue::{Place, Turn};
+use super::order::Order;
+use super::queue::{Place, Turn, is_stray};
 use crate::service::access::Service;
 use crate::service::error::Error;
 use crate::service::forward::method::Method;
@@ -56,17 +58,44 @@ pub struct Standing {
     pub first: Vec<u8>,
 }
 
+/// A [`Standing`], with a field that older releases neither send nor read.
+#[derive(Clone, PartialEq, Message)]
+pub struct Round {
+    #[prost(bytes = "vec", tag = "1")]
+    pub key: Vec<u8>,
+    #[prost(int64, tag = "2")]
+    pub revision: i64,
+    #[prost(bool, tag = "3")]
+    pub is_held: bool,
+    #[prost(bytes = "vec", tag = "4")]
+    pub first: Vec<u8>,
+    /// A [stray](is_stray) key that holds the lock or one of its slots.
+    #[prost(bytes = "vec", optional, tag = "5")]
+    pub stray: Option<Vec<u8>>,
+}
+
 impl Service {
     /// Adds the client to the queue if it is not there yet. Then waits until the client holds
     /// the lock, but at most for `wait_ms`.
     pub async fn wait(&self, wanted: Wanted) -> Result<Standing, Error> {
+        let round = self.round(wanted).await?;
+        Ok(Standing {
+            key: round.key,
+            revision: round.revision,
+            is_held: round.is_held,
+            first: round.first,
+        })
+    }
+
+    #[doc(hidden)]
+    pub async fn round(&self, wanted: Wanted) -> Result<Round, Error> {
         self.call(wanted).await
     }
 }
 
 // A repeated request finds the key of the first one, and adds no second key.
 impl Call for Wanted {
-    type Output = Standing;
+    type Output = Round;
 
     fn plan(&self) -> Plan {
         Plan(Method::Wait, Needs::Leader, Effect::Idempotent)
@@ -80,26 +109,30 @@ impl Call for Wanted {
         self.encode_to_vec()
     }
 
-    async fn run(self, service: &Service) -> Result<Standing, Error> {
+    async fn run(self, service: &Service) -> Result<Round, Error> {
         let place = Place::keep(service, self.name, self.lease, &self.value).await?;
         let slots = self.slots.max(1) as usize;
         let time = Duration::from_millis(self.wait_ms);
         let order = service.state().orders.share(&place.name);
         let (turn, _) = place.wait(service, slots, time).await?;
-        let first = match turn {
+        let holders: Vec<Record> = match turn {
             Turn::Lost => return Err(dui_kv::Error::LeaseNotFound.into()),
-            Turn::First => None,
+            Turn::First => Vec::new(),
             Turn::Behind(_) => {
-                order
-                    .read(service, |order, _| order.all().next().cloned())
-                    .await?
+                let holders = |order: &Order, _: &_| order.all().take(slots).cloned().collect();
+                order.read(service, holders).await?
             }
         };
-        Ok(Standing {
+        let (strays, clients): (Vec<_>, Vec<_>) = holders
+            .iter()
+            .map(Record::fields)
+            .partition(|it| is_stray(&place.name, it.key, it.lease));
+        Ok(Round {
             key: place.key.clone(),
             revision: place.revision,
             is_held: turn == Turn::First,
-            first: first.map_or_else(Vec::new, |first| first.fields().value.into()),
+            first: clients.first().map_or_else(Vec::new, |it| it.value.into()),
+            stray: strays.first().map(|it| it.key.into()),
         })
     }
 }

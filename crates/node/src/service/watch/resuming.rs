@@ -81,6 +81,22 @@ impl Watch {
         }
     }
 
+    /// Waits for all changes of the next revision, such as those of one transaction. Safe to cancel.
+    ///
+    /// # Errors
+    /// The same as for [`Self::next`].
+    pub async fn next_revision(&mut self) -> Result<Vec<Event>, Error> {
+        let first = self.next().await?;
+        let revision = first.change.mod_revision();
+        // A response has whole revisions.
+        let is_of_it = |event: &&Event| event.change.mod_revision() == revision;
+        let rest = self.ready.iter().take_while(is_of_it).count();
+        Ok([first]
+            .into_iter()
+            .chain(self.ready.drain(..rest))
+            .collect())
+    }
+
     /// Takes one response. Opens the stream again for up to [`TIME_MAX`].
     async fn receive(&mut self) -> Result<(), Error> {
         let mut failed = None;
