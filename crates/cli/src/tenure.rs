@@ -1,10 +1,11 @@
 //! Tenure: runs a command for as long as this process holds a lock.
 //!
 //! The lock is attached to a lease. If no node answers, the lease cannot be renewed, and the lock
-//! is lost when the lease expires. When only a third of the lease's TTL remains, the command gets
+//! is lost when the lease expires. When the lock is [ending](Lock::ending), the command gets
 //! SIGTERM. Just before the lease expires, the command gets SIGKILL. So the command exits before
-//! another process gets the lock. The [guard](crate::guard) sends these signals, and kills the
-//! command by itself if this process no longer runs.
+//! another process gets the lock. If the lock is revoked or deleted, it gets both at once. The
+//! [guard](crate::guard) sends these signals, and kills the command by itself if this process no
+//! longer runs.
 
 use std::env;
 use std::ffi::OsString;
@@ -21,9 +22,6 @@ use crate::failure::Failure;
 use crate::guard::Guard;
 use crate::signals::Signals;
 
-/// A divisor of the lock's TTL. The command gets SIGTERM when the lock's remaining time falls to
-/// TTL / `TERM`.
-const TERM: u32 = 3;
 /// A divisor of the lock's TTL. The command gets SIGKILL when the lock's remaining time falls to
 /// TTL / `KILL`.
 const KILL: u32 = 20;
@@ -37,8 +35,6 @@ pub(crate) struct Task<'a> {
     pub(crate) command: &'a [OsString],
     pub(crate) heritage: &'a Heritage,
     pub(crate) time_max: Option<Duration>,
-    /// The TTL of the lock's lease: how long the lock stays valid after the last renewal.
-    pub(crate) ttl: Duration,
 }
 
 /// How a command has ended.
@@ -50,19 +46,26 @@ pub(crate) enum End {
 }
 
 impl End {
-    /// The result of the process that holds the lock `name`.
-    pub(crate) fn code(self, name: &str) -> Result<u8, Failure> {
+    /// The result of the process that holds `lock`.
+    pub(crate) fn code(self, lock: &Lock) -> Result<u8, Failure> {
         Err(Failure::failed(match self {
             Self::Exited(code) => return Ok(code),
             Self::Late(time) => {
                 format!("the command was ended, since it took longer than {time:?} (--timeout)")
             }
-            Self::Lost => format!(
-                "the command was ended, since no node has renewed the lock '{name}' in time: \
-                 another client may have it now"
-            ),
+            Self::Lost => format!("the command was ended, since {}", loss(lock)),
         }))
     }
+}
+
+/// Why a lock is lost.
+pub(crate) fn loss(lock: &Lock) -> String {
+    let name = lock.name();
+    let why = match lock.is_gone() {
+        true => format!("the lease of the lock '{name}' has ended, or its key was deleted"),
+        false => format!("no node has renewed the lock '{name}' in time"),
+    };
+    format!("{why}: another client may have it now")
 }
 
 /// Why a command must end.
@@ -78,11 +81,11 @@ impl Task<'_> {
     /// Runs the command to its end.
     pub(crate) async fn run(self, lock: &Lock, signals: &mut Signals) -> Result<End, Failure> {
         // The writes before a command can be slow, and this process may have been paused.
-        if lock.certain_for() <= self.ttl / KILL {
+        if lock.certain_for() <= lock.ttl() / KILL {
             return Ok(End::Lost);
         }
         let guard =
-            Guard::start(self.command, self.heritage, lock, self.ttl / GUARD).map_err(failed)?;
+            Guard::start(self.command, self.heritage, lock, lock.ttl() / GUARD).map_err(failed)?;
         let passing = signals.pass_on(guard.id());
         tokio::select! {
             biased;
@@ -111,7 +114,7 @@ impl Task<'_> {
             // have killed the command. In that case, report that the lock was lost, and do not
             // return the command's exit code.
             biased;
-            () = lock.nearly_lost(self.ttl / TERM) => Why::Lost,
+            () = lock.ending() => Why::Lost,
             ended = guard.wait() => return ended.map(End::Exited).map_err(failed),
             () = signals.leave() => Why::Stopped,
             why = late => why,
@@ -130,7 +133,7 @@ impl Task<'_> {
                 return ended.map(End::Exited).map_err(failed);
             },
             () = killed => {}
-            () = lock.nearly_lost(self.ttl / KILL) => {}
+            () = lock.nearly_lost(lock.ttl() / KILL) => {}
         }
         guard.kill().await.map_err(failed)?;
         Ok(match why {

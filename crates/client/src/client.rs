@@ -24,7 +24,8 @@ use serde::de::DeserializeOwned;
 use crate::address::base_url;
 use crate::clock;
 use crate::connect::{Http, Names, Payload, Reach, Stream};
-use crate::error::{Error, of_consul};
+use crate::error::{Error, not_understood, of_consul};
+use crate::keepers::Keepers;
 use crate::path::{percent_encode, query};
 use crate::request_id::{REQUEST_ID, RequestIds};
 use crate::retry::Nodes;
@@ -50,6 +51,10 @@ pub(crate) const OPERATE_TIMEOUT: Duration = Duration::from_secs(20);
 /// own timeout. The client waits for that timeout plus this margin.
 pub(crate) const MARGIN: Duration = Duration::from_secs(4);
 
+/// With these, a client that waits leaves a silent node within 6 s.
+const SHORT_ROUND: Duration = Duration::from_secs(3);
+const SHORT_ROUND_MAX: Duration = Duration::from_millis(5_500);
+
 /// The maximum size of a response, in bytes. It is enough for 1,024 events of 8 KiB, even if JSON
 /// has to escape every byte.
 const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -66,6 +71,8 @@ pub struct Client {
     /// `Bearer TOKEN`, if there is a token. The value is marked as sensitive, so
     /// debug output does not show it.
     pub(crate) token: Token,
+    pub(crate) keepers: Arc<Keepers>,
+    pub(crate) advise: fn(&str),
 }
 
 /// A kind of health check that a node answers on its health port.
@@ -105,10 +112,7 @@ impl Client {
     pub fn of(addresses: &[impl AsRef<str>]) -> Result<Self, Error> {
         let bases = addresses.iter().map(|address| base_url(address.as_ref()));
         let mut nodes = Nodes::new(bases.collect::<Result<_, _>>()?)?;
-        nodes.lack_scheme = addresses
-            .iter()
-            .map(|it| !it.as_ref().contains("://"))
-            .collect();
+        nodes.note_given(addresses);
         let reach = Reach::default();
         Ok(Self {
             http: reach.http(),
@@ -117,6 +121,8 @@ impl Client {
             timeout: TIMEOUT,
             request_ids: Arc::default(),
             token: Token::default(),
+            keepers: Arc::default(),
+            advise: |_| (),
         })
     }
 
@@ -137,6 +143,7 @@ impl Client {
     /// cannot have.
     pub fn with_token(mut self, token: &str) -> Result<Self, Error> {
         self.token = Token::bearer(token)?;
+        self.keepers = Arc::default();
         Ok(self)
     }
 
@@ -148,6 +155,7 @@ impl Client {
         read: impl Fn() -> Option<String> + Send + Sync + 'static,
     ) -> Self {
         self.token.source = Some(Arc::new(read));
+        self.keepers = Arc::default();
         self
     }
 
@@ -161,19 +169,22 @@ impl Client {
     #[cfg(feature = "tls")]
     pub fn with_ca(mut self, pem: &[u8]) -> Result<Self, Error> {
         self.reach.trust.set_authorities(pem)?;
-        self.nodes = self.nodes.secured().into();
+        self.nodes = self.nodes.secured(false).into();
         Ok(self.reconnected())
     }
 
     /// Sets the client certificate and its private key. Nodes can be configured to accept such a
-    /// certificate instead of a token. Both arguments are in PEM format.
+    /// certificate instead of a token. Both arguments are in PEM format. Only TLS can show a
+    /// certificate, so an address without a scheme then uses TLS, also on loopback.
     ///
     /// # Errors
     /// [`Error::BadCertificate`] if the certificate or the key is not valid, or if the
-    /// key does not match the certificate.
+    /// key does not match the certificate. [`Error::BadAddress`] for an address with `http://`.
     #[cfg(feature = "tls")]
     pub fn with_certificate(mut self, certificate: &[u8], key: &[u8]) -> Result<Self, Error> {
         self.reach.trust.set_identity(certificate, key)?;
+        self.nodes = self.nodes.secured(true).into();
+        self.nodes.require_tls()?;
         Ok(self.reconnected())
     }
 
@@ -192,7 +203,15 @@ impl Client {
     /// settings.
     pub(crate) fn reconnected(mut self) -> Self {
         self.http = self.reach.http();
+        self.keepers = Arc::default();
         self
+    }
+
+    /// For a program without a log: `advise` gets the advice if a key blocks the wait for a lock.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_advice(self, advise: fn(&str)) -> Self {
+        Self { advise, ..self }
     }
 
     /// Sets the longest wait for each answer. Default [`TIMEOUT`] (5 s).
@@ -325,7 +344,7 @@ impl Client {
             call = call.with(LAST_EVENT_ID, id);
         }
         if self.nodes.count() > 1 {
-            call = call.with(crate::watch::PULSE, "true");
+            call = call.with(crate::event_stream::PULSE, "true");
         }
         let (response, address) = self.answer(&call, self.timeout).await?;
         Ok(Watch::new(response, address))
@@ -384,6 +403,20 @@ impl Client {
     /// Switches from the node at `address` to the next node, for all later requests.
     pub(crate) fn turn_from(&self, address: &str) {
         self.nodes.turn_from(address);
+    }
+
+    /// The wait and the time limit of a request that asks the node to wait. A client with other nodes
+    /// to turn to keeps both short. Otherwise it waits for `longest`, and allows `slack` more.
+    pub(crate) fn round(&self, longest: Duration, slack: Duration) -> (Duration, Duration) {
+        match self.nodes.count() {
+            1 => (longest, longest.saturating_add(slack)),
+            _ => (longest.min(SHORT_ROUND), SHORT_ROUND_MAX),
+        }
+    }
+
+    pub(crate) fn silent_for(&self, after: Duration) -> Error {
+        let address = self.address().into();
+        Error::Timeout { address, after }
     }
 
     /// Sends an administrative request, such as `promote`. The request must be idempotent, because
@@ -641,13 +674,6 @@ pub(crate) fn refused(address: &str, status: impl Display, body: &[u8]) -> Error
 struct OfEtcd {
     code: i32,
     message: String,
-}
-
-pub(crate) fn not_understood(address: &str, why: impl Display) -> Error {
-    Error::NotUnderstood {
-        address: address.into(),
-        why: why.to_string(),
-    }
 }
 
 fn member_path(id_or_name: &str, rest: &str) -> String {

@@ -19,7 +19,7 @@ use crate::follow::Follow;
 use crate::problem::Code;
 use crate::retry::Backoff;
 use crate::update::Update;
-use crate::watch::WatchFilter;
+use crate::watch::{WatchFilter, Watched};
 use crate::watch_event::WatchEvent;
 
 /// See [`Client::follow_consistent`]. To stop following, drop it.
@@ -32,6 +32,15 @@ pub struct ConsistentFollow {
     known: BTreeMap<String, u64>,
     hasher: RandomState,
     backoff: Backoff,
+    /// That of the latest update, unless it is from a listing.
+    event_id: Option<String>,
+}
+
+/// See [`Client::follow_revisions`]. To stop following, drop it.
+#[derive(Debug)]
+pub struct RevisionsFollow {
+    follow: ConsistentFollow,
+    updates: Vec<Update<ConsistentEntry>>,
 }
 
 #[derive(Debug)]
@@ -78,6 +87,38 @@ impl Client {
             known: BTreeMap::new(),
             hasher: RandomState::new(),
             backoff: Backoff::default(),
+            event_id: None,
+        }
+    }
+
+    /// The updates of [`Self::follow_consistent`] in lists, without [`Update::Complete`]. After each
+    /// whole list, you have a state that the store has had, so you never see half of a transaction.
+    ///
+    /// The first list has the present entries, and can be empty. Each later one has the changes of one
+    /// revision, or all differences after a compaction or a restore.
+    pub fn follow_revisions(&self, prefix: &str) -> RevisionsFollow {
+        RevisionsFollow {
+            follow: self.follow_consistent(prefix),
+            updates: Vec::new(),
+        }
+    }
+}
+
+impl RevisionsFollow {
+    /// The next list. Safe to cancel.
+    ///
+    /// # Errors
+    /// The same as for [`ConsistentFollow::next`]. Go on if the error [may pass](Error::may_pass).
+    pub async fn next(&mut self) -> Result<Vec<Update<ConsistentEntry>>, Error> {
+        loop {
+            let update = self.follow.news().await?;
+            let is_complete = update == Some(Update::Complete);
+            self.updates.extend(update.filter(|_| !is_complete));
+            // An id ends with the number of changes that were sent of an unfinished revision.
+            let is_last = self.follow.event_id().is_some_and(|id| id.ends_with(".0"));
+            if is_complete || is_last && !self.updates.is_empty() {
+                return Ok(std::mem::take(&mut self.updates));
+            }
         }
     }
 }
@@ -90,11 +131,23 @@ impl ConsistentFollow {
     /// nothing.
     pub async fn next(&mut self) -> Result<Update<ConsistentEntry>, Error> {
         loop {
-            match self.step().await {
-                Ok(Some(update)) if self.is_news(&update) => return Ok(update),
-                Err(error) if !error.is(Code::Compacted) => return Err(error),
-                _ => {}
+            if let Some(update) = self.news().await? {
+                return Ok(update);
             }
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn event_id(&self) -> Option<&str> {
+        self.event_id.as_deref()
+    }
+
+    /// Takes one step, and returns its update unless the caller has it already.
+    async fn news(&mut self) -> Result<Option<Update<ConsistentEntry>>, Error> {
+        self.event_id = None;
+        match self.step().await {
+            Err(error) if error.is(Code::Compacted) => Ok(None),
+            update => Ok(update?.filter(|it| self.is_news(it))),
         }
     }
 
@@ -132,21 +185,25 @@ impl ConsistentFollow {
                     Err(error)
                 }
             },
-            Stage::Watching { listed_at } => Ok(match self.changes.next().await?.event {
-                WatchEvent::ConsistentChanged(ConsistentChange { change, entry })
-                    if entry.revision > *listed_at =>
-                {
-                    Some(match change {
-                        ChangeKind::Put => Update::Put(entry),
-                        _ => Update::Deleted(entry),
-                    })
-                }
-                WatchEvent::Compacted(_) => {
-                    self.begin_again();
-                    None
-                }
-                _ => None,
-            }),
+            Stage::Watching { listed_at } => {
+                let Watched { id, event } = self.changes.next().await?;
+                Ok(match event {
+                    WatchEvent::ConsistentChanged(ConsistentChange { change, entry })
+                        if entry.revision > *listed_at =>
+                    {
+                        self.event_id = id;
+                        Some(match change {
+                            ChangeKind::Put => Update::Put(entry),
+                            _ => Update::Deleted(entry),
+                        })
+                    }
+                    WatchEvent::Compacted(_) => {
+                        self.begin_again();
+                        None
+                    }
+                    _ => None,
+                })
+            }
         }
     }
 

@@ -23,12 +23,13 @@ impl Client {
     /// | `DUI_ADDR` | addresses, separated by commas and tried in this order. Default 127.0.0.1 |
     /// | `DUI_CLIENT_PORT` | the port of an address that has none. Default 7777 |
     /// | `DUI_TOKEN`, or else `DUI_TOKEN_FILE` | the token. If a node refuses it, the file is read again |
-    /// | `DUI_CA_FILE` | the authority of nodes at `https://` addresses, with the feature `tls` |
-    /// | `DUI_SERVER_NAME` | the name that their certificates must have, instead of the address, likewise |
-    /// | `DUI_CLIENT_CERT` and `DUI_CLIENT_KEY` | the files of a client certificate, likewise |
+    /// | `DUI_CA_FILE` | the authority of nodes at `https://` addresses |
+    /// | `DUI_SERVER_NAME` | the name that their certificates must have, instead of the address |
+    /// | `DUI_CLIENT_CERT` and `DUI_CLIENT_KEY` | the files of a client certificate |
     ///
     /// # Errors
-    /// [`Error::BadEnvironment`], which names the variable.
+    /// [`Error::BadEnvironment`], which names the variable. Without the feature `tls`, those of
+    /// the last three rows are an error.
     pub fn from_env() -> Result<Self, Error> {
         Variables(&|name| std::env::var_os(name)).client()
     }
@@ -39,7 +40,6 @@ struct Variables<'a>(&'a dyn Fn(&str) -> Option<OsString>);
 impl Variables<'_> {
     fn client(&self) -> Result<Client, Error> {
         let client = Client::of(&self.addresses()).map_err(|why| bad("DUI_ADDR", why))?;
-        #[cfg(feature = "tls")]
         let client = self.with_tls(client)?;
         self.with_token(client.in_order())
     }
@@ -88,6 +88,24 @@ impl Variables<'_> {
         Ok(lines
             .find(|line| !line.is_empty() && !line.contains(':'))
             .map(String::from))
+    }
+
+    /// Without TLS, the client would send its token in clear to a user who expects otherwise.
+    #[cfg(not(feature = "tls"))]
+    fn with_tls(&self, client: Client) -> Result<Client, Error> {
+        let names = [
+            "DUI_CA_FILE",
+            "DUI_SERVER_NAME",
+            "DUI_CLIENT_CERT",
+            "DUI_CLIENT_KEY",
+        ];
+        match names.into_iter().find(|name| !self.text(name).is_empty()) {
+            Some(name) => Err(bad(
+                name,
+                "this needs the feature tls of the crate dui-client",
+            )),
+            None => Ok(client),
+        }
     }
 
     #[cfg(feature = "tls")]
@@ -207,15 +225,24 @@ mod tests {
     }
 
     #[test]
+    #[cfg(feature = "tls")]
+    fn a_client_with_a_certificate_uses_tls_on_loopback_too_or_says_why_not() {
+        let secured = |address| Client::new(address).unwrap().nodes.secured(true);
+        assert_eq!(secured("localhost:1").current(), "https://localhost:1");
+        assert_eq!(secured("127.0.0.1:1/").current(), "https://127.0.0.1:1");
+        assert_eq!(secured("[::1]:1").require_tls(), Ok(()));
+        let refused = secured("http://127.0.0.1:1").require_tls().unwrap_err();
+        assert!(refused.to_string().contains("needs https://"), "{refused}");
+    }
+
+    #[test]
     fn an_error_names_its_variable() {
         for (name, value) in [
             ("DUI_ADDR", "7778"),
             ("DUI_TOKEN", "two words"),
             ("DUI_TOKEN_FILE", "/nonexistent/token"),
             ("DUI_TOKEN_FILE", "/dev/zero"),
-            #[cfg(feature = "tls")]
             ("DUI_CA_FILE", "/dev/null"),
-            #[cfg(feature = "tls")]
             ("DUI_CLIENT_CERT", "/dev/null"),
         ] {
             let why = client(&[(name, value)]).unwrap_err().to_string();

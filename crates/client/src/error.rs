@@ -1,5 +1,6 @@
 //! Error: why a request has failed, and what to do.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use crate::problem::{Code, Problem};
@@ -122,6 +123,11 @@ impl Error {
         }
     }
 
+    /// Whether the node works, but has had enough of this client for the moment.
+    pub(crate) fn is_limit(&self) -> bool {
+        self.is(Code::TooManyRequests) || self.is(Code::Overloaded)
+    }
+
     /// Whether the node has refused the request with this code.
     pub fn is(&self, code: Code) -> bool {
         self.code() == Some(code.as_str())
@@ -142,5 +148,12 @@ pub(crate) fn of_consul(address: &str, status: u16, body: &[u8]) -> Error {
         address: address.into(),
         code,
         why,
+    }
+}
+
+pub(crate) fn not_understood(address: &str, why: impl Display) -> Error {
+    Error::NotUnderstood {
+        address: address.into(),
+        why: why.to_string(),
     }
 }

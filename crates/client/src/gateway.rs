@@ -10,8 +10,8 @@ use hyper::header::{CONTENT_TYPE, HeaderValue};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::client::{Call, Client, no_answer, not_understood};
-use crate::error::Error;
+use crate::client::{Call, Client, no_answer};
+use crate::error::{Error, not_understood};
 use crate::token::Token;
 
 /// The maximum size of a message in a stream, in bytes. A message can contain several changes. Each
@@ -36,6 +36,7 @@ impl Client {
     /// # Errors
     /// [`Error::BadToken`] if the token has characters that a header cannot have.
     pub fn with_gateway_token(mut self, token: &str) -> Result<Self, Error> {
+        self.keepers = Default::default();
         self.token = Token::new(HeaderValue::from_str(token).map_err(|_| Error::BadToken)?);
         Ok(self)
     }

@@ -1,171 +1,118 @@
-//! Keeper: renews a lease as long as the caller needs it, and then revokes it.
+//! Keeper: the one task that renews all leases of a client, and watches all its locks.
 //!
-//! After a renewal, the lease is valid at least for its time to live. The client measures this time
-//! from the moment when it *sent* the renewal. This gives the earliest time at which the lease can
-//! expire. The client knows that time even if the nodes stop answering.
-//!
-//! A slow renewal stays open beside the next one, because its answer still counts.
+//! A [`Schedule`] decides what is due. This module sends the requests, and brings back the answers.
+//! The task lives as long as its leases.
 
-use std::time::Duration;
+use std::sync::Arc;
 
-use tokio::sync::watch;
-use tokio::task::{JoinHandle, JoinSet};
+use hyper::Method;
+use hyper::header::CONTENT_TYPE;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 
-use crate::client::Client;
+use crate::client::{Call, Client};
 use crate::clock;
 use crate::error::Error;
-use crate::lease::Lease;
+use crate::event_stream::{EventStream, PULSE};
+use crate::holdings::{FailedLease, FailedLeases, Holding, Holdings};
+use crate::keepers::{Command, Keeper};
 use crate::problem::Code;
 use crate::retry::Nodes;
-
-/// The number of renewals per TTL (time to live) of the lease.
-const RENEWALS: u32 = 4;
-/// If a node is silent for the TTL divided by this, the next node is asked too.
-const TRIES: u32 = 6;
-/// The maximum number of rounds through all nodes during one TTL. Without this limit, the client
-/// would retry in a tight loop if nodes refused renewals immediately.
-const TRIES_MAX: u32 = 20;
-
-/// A lease that is renewed in the background. Dropping this value revokes the lease.
-#[derive(Debug)]
-#[must_use = "the lease is revoked when this value is dropped"]
-pub struct KeptLease {
-    pub(crate) id: String,
-    /// The lease is guaranteed to be valid until this time, as measured by [`clock::now`].
-    ends: watch::Receiver<Duration>,
-    ttl: Duration,
-    keeping: JoinHandle<Result<(), Error>>,
-}
+use crate::schedule::{Renewal, Schedule, Task};
 
 impl Client {
-    /// As [`Client::grant_lease`], but renews the lease for as long as the result lives.
-    ///
-    /// # Errors
-    /// See [`Error`].
-    pub async fn keep_lease(&self, ttl: Duration) -> Result<KeptLease, Error> {
-        let asked = clock::now();
-        let Lease { id, ttl_ms } = self.grant_lease(ttl).await?;
-        let ttl = Duration::from_millis(ttl_ms);
-        let (ends, receiver) = watch::channel(asked + ttl);
-        let keeping = tokio::spawn(keep(self.clone(), id.clone(), ttl, ends));
-        Ok(KeptLease {
-            id,
-            ends: receiver,
-            ttl,
-            keeping,
-        })
+    pub(crate) fn keeper(&self) -> Arc<Keeper> {
+        self.keepers.get(|commands| keep(self.clone(), commands))
     }
 }
 
-impl KeptLease {
-    /// The id, for [`ConsistentOptions::lease`](crate::ConsistentOptions::lease).
-    pub fn id(&self) -> &str {
-        &self.id
-    }
-
-    /// Waits until the lease may have ended: it is revoked, or no renewal has succeeded in time.
-    pub async fn lost(&self) {
-        self.nearly_over(Duration::ZERO).await;
-    }
-
-    /// How long the lease is still guaranteed to be valid. If the result is zero, the
-    /// lease may have expired.
-    pub(crate) fn certain_for(&self) -> Duration {
-        self.ends.borrow().saturating_sub(clock::now())
-    }
-
-    /// Whether no renewal is overdue, so that a holder can begin its work.
-    pub(crate) fn is_fresh(&self) -> bool {
-        self.certain_for() > self.ttl / 2
-    }
-
-    /// Waits until the lease might expire within the time `left`: see [`Self::certain_for`].
-    pub(crate) async fn nearly_over(&self, left: Duration) {
-        let mut ends = self.ends.clone();
-        loop {
-            let end = ends.borrow_and_update().saturating_sub(left);
-            if end <= clock::now() {
-                return;
-            }
-            tokio::select! {
-                () = clock::sleep_until(end) => {}
-                renewed = ends.changed() => if renewed.is_err() {
-                    // The renewal task has stopped, so `end` cannot change any more.
-                    return clock::sleep_until(end).await;
-                },
-            }
-        }
-    }
-
-    /// Revokes the lease, which deletes its entries.
-    ///
-    /// # Errors
-    /// [`Code::UnknownLease`] if the lease had already expired or was revoked.
-    pub async fn release(self) -> Result<(), Error> {
-        drop(self.ends);
-        // Joining the task fails only if the runtime is shutting down. Ignore that
-        // error, because the lease then expires by itself.
-        self.keeping.await.unwrap_or(Ok(()))
-    }
-}
-
-async fn keep(
-    client: Client,
-    id: String,
-    ttl: Duration,
-    ends: watch::Sender<Duration>,
-) -> Result<(), Error> {
-    tokio::select! {
-        why = over(&client, &id, ttl, &ends) => {
-            ends.send_replace(Duration::ZERO);
-            Err(why)
-        }
-        () = ends.closed() => client.revoke_lease(&id).await.map(|_| ()),
-    }
-}
-
-/// Renews a lease periodically, until a node reports that the lease no longer exists. Returns the
-/// error from that node.
-async fn over(client: &Client, id: &str, ttl: Duration, ends: &watch::Sender<Duration>) -> Error {
-    // A slow answer has used up a part of the interval already.
-    let mut due = *ends.borrow() - ttl + ttl / RENEWALS;
-    let (mut open, mut failures) = (JoinSet::new(), 0);
-    // When and where the latest renewal was sent, unless it has succeeded.
-    let mut latest: Option<(Duration, &str)> = None;
+async fn keep(client: Client, mut commands: mpsc::UnboundedReceiver<Command>) {
+    let mut schedule = Schedule::new(client.nodes.clone());
+    let (mut renewals, mut watching) = (JoinSet::new(), JoinSet::new());
+    let (tell, mut news) = mpsc::unbounded_channel();
     loop {
-        let (asked, renewed) = tokio::select! {
+        tokio::select! {
             biased;
-            Some(Ok(answer)) = open.join_next() => answer,
-            () = clock::sleep_until(due) => {
-                if let Some((_, address)) = latest {
-                    client.nodes.turn_from(address);
+            Some(Ok((renewal, answer))) = renewals.join_next() => {
+                schedule.handle_answer(clock::now(), renewal, answer);
+            }
+            Some(failed) = news.recv() => schedule.handle_news(&failed),
+            Some(Ok(error)) = watching.join_next() => {
+                schedule.handle_end_of_watch(clock::now(), &error);
+            }
+            () = clock::sleep_until(schedule.wakes_at()) => {
+                for task in schedule.poll(clock::now()) {
+                    let client = client.clone();
+                    match task {
+                        Task::Renew(renewal) => drop(renewals.spawn(renew(client, renewal))),
+                        Task::Watch(leases) => {
+                            watching = JoinSet::new();
+                            if !leases.is_empty() {
+                                watching.spawn(watch(client, leases, tell.clone()));
+                            }
+                        }
+                    }
                 }
-                let (asked, address) = (clock::now(), client.nodes.current());
-                let (mut node, id) = (client.clone(), id.to_owned());
-                node.nodes = Nodes::one(address).into();
-                open.spawn(async move { (asked, node.renew(&id, ttl).await) });
-                (latest, due) = (Some((asked, address)), asked + ttl / TRIES);
-                continue;
             }
-        };
-        let is_latest = latest.is_some_and(|it| it.0 == asked);
-        match renewed {
-            Ok(_) => {
-                ends.send_modify(|end| *end = (asked + ttl).max(*end));
-                if is_latest {
-                    (latest, due, failures) = (None, asked + ttl / RENEWALS, 0);
-                }
-            }
-            Err(error) if error.is(Code::UnknownLease) => return error,
-            Err(_) if is_latest => {
-                failures = (failures + 1) % client.nodes.count();
-                due = if failures == 0 {
-                    asked + ttl / TRIES_MAX
-                } else {
-                    asked
-                };
-            }
-            Err(_) => {}
+            command = commands.recv() => match command {
+                Some(Command::Keep(id, ttl, certainty)) => schedule.keep(id, ttl, certainty),
+                Some(Command::Hold(id, key, token)) => schedule.hold(clock::now(), &id, key, token),
+                Some(Command::Forget(id)) => schedule.forget(&id),
+                None => return,
+            },
         }
     }
+}
+
+/// Asks only the node that the schedule has chosen.
+async fn renew(mut node: Client, renewal: Renewal) -> (Renewal, Result<Vec<FailedLease>, Error>) {
+    node.nodes = Nodes::one(&renewal.address).into();
+    let answer = match &renewal.leases[..] {
+        [Holding { id, .. }] if renewal.is_single => match node.renew(id, renewal.ttl).await {
+            Err(Error::Problem(problem)) if problem.is(Code::UnknownLease) => {
+                let (id, code) = (id.clone(), problem.code);
+                Ok(vec![FailedLease { id, code }])
+            }
+            renewed => renewed.map(|_| Vec::new()),
+        },
+        leases => {
+            let call = naming("/v1/leases:renew", leases.to_vec());
+            let answer = node.json::<FailedLeases>(call, renewal.ttl).await;
+            answer.map(|it| it.failed)
+        }
+    };
+    (renewal, answer)
+}
+
+/// Passes on the losses that a node reports. Returns why the stream has ended.
+async fn watch(
+    client: Client,
+    leases: Vec<Holding>,
+    tell: mpsc::UnboundedSender<FailedLease>,
+) -> Error {
+    let call = naming("/v1/leases:watch", leases).with(PULSE, "true");
+    let mut stream = match client.answer(&call, client.timeout).await {
+        Ok((response, address)) => EventStream::new(response, address),
+        Err(error) => return error,
+    };
+    loop {
+        match stream.next().await {
+            Ok(message) if message.event == "failed" => {
+                if let Ok(failed) = serde_json::from_str(&message.data) {
+                    let _ = tell.send(failed);
+                }
+            }
+            Ok(_) => {}
+            Err(error) => {
+                client.turn_from(stream.address());
+                return error;
+            }
+        }
+    }
+}
+
+fn naming(path: &str, leases: Vec<Holding>) -> Call {
+    let body = serde_json::to_vec(&Holdings { leases }).unwrap_or_default();
+    let call = Call::new(Method::POST, path).with(CONTENT_TYPE, "application/json");
+    call.body(body).repeatable()
 }

@@ -91,6 +91,6 @@ impl Client {
     }
 }
 
-fn path_of(lease: &str) -> String {
+pub(crate) fn path_of(lease: &str) -> String {
     format!("/v1/leases/{}", percent_encode(lease))
 }

@@ -15,8 +15,9 @@
 //! these types, so clients in other languages use the same names. Later versions only add fields. A
 //! client ignores fields that it does not know.
 //!
-//! With the feature `tls`, a client can use nodes at `https://` addresses; see
-//! `Client::with_ca`.
+//! With the default feature `tls`, a client can use nodes at `https://` addresses; see
+//! `Client::with_ca`. The client reports retries and lost locks as `tracing` events, whose targets
+//! begin with `dui_client`.
 
 mod access;
 mod address;
@@ -33,14 +34,19 @@ mod endpoint;
 mod entry;
 mod environment;
 mod error;
+mod event_stream;
 mod follow;
 mod gateway;
 mod health;
 #[doc(hidden)]
 pub mod history;
+#[doc(hidden)]
+pub mod holdings;
 mod instance;
 mod keeper;
+mod keepers;
 mod kept_instance;
+mod kept_lease;
 mod key_page;
 mod keys;
 mod lag;
@@ -56,11 +62,13 @@ mod problem;
 mod query;
 mod recover;
 mod relay;
+mod release;
 mod request_id;
 mod retry;
 mod rights;
 #[doc(hidden)]
 pub mod runs;
+mod schedule;
 mod services;
 mod services_follow;
 mod shared;
@@ -80,6 +88,7 @@ mod user_event;
 #[cfg(feature = "tls")]
 mod verifier;
 mod view;
+mod waiter;
 mod watch;
 mod watch_event;
 
@@ -93,7 +102,7 @@ pub use consistent::{ConsistentEntries, ConsistentOptions, ReadOptions};
 pub use consistent_entry::{
     ConsistentChange, ConsistentEntry, ConsistentList, ConsistentWritten, Revision, VersionList,
 };
-pub use consistent_follow::ConsistentFollow;
+pub use consistent_follow::{ConsistentFollow, RevisionsFollow};
 pub use discovery::{Discovery, ProviderInfo, ProviderState};
 pub use doctor::{Check, CheckState, Diagnosis, Finding};
 pub use endpoint::{Endpoint, EndpointList};
@@ -108,8 +117,8 @@ pub use follow::Follow;
 pub use gateway::Messages;
 pub use health::{Health, HealthCondition, HealthReport, StoreUse};
 pub use instance::{Instance, InstanceCheck, InstanceList, Registration, ServiceCheck};
-pub use keeper::KeptLease;
 pub use kept_instance::KeptInstance;
+pub use kept_lease::KeptLease;
 pub use key_page::{KeyCount, KeyPage, KeyQuery};
 pub use keys::{
     AllKeys, KeyList, KeyUse, ManagersKeyList, ManagersKeyUse, MemberKeys, MemberManagersKeys,

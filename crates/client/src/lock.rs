@@ -9,7 +9,7 @@
 //! let only_with_it = ConsistentOptions::default().guarded(lock.key(), lock.token());
 //! tokio::select! {
 //!     written = client.put_consistent("report", "done", &only_with_it) => { written?; }
-//!     () = lock.lost() => println!("another client may have it now"),
+//!     () = lock.ending() => println!("another client may have it soon"),
 //! }
 //! lock.release().await?;
 //! # Ok(())
@@ -19,25 +19,20 @@
 use std::convert::Infallible;
 use std::future::pending;
 use std::ops::Deref;
-use std::pin::pin;
 use std::time::Duration;
 
 use hyper::Method;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::sleep;
 
 use crate::client::{Call, Client};
 use crate::consistent_entry::Revision;
 use crate::error::Error;
-use crate::keeper::KeptLease;
+use crate::kept_lease::KeptLease;
 use crate::lock_queue::{ElectionList, HeldLock, LockList, LockPlace, LockQueue};
 use crate::path::{percent_encode, query};
 use crate::problem::Code;
-
-/// The longest time that one request waits for a lock. After this time, the client sends a new
-/// request, in order to detect a dead connection.
-const ROUND: Duration = Duration::from_secs(20);
-/// The delay before the client retries after an error.
-const PAUSE: Duration = Duration::from_millis(100);
+use crate::retry;
+use crate::waiter::{self, ROUND};
 
 /// The options of a lock or an election.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,7 +64,8 @@ impl LockOptions {
         self
     }
 
-    /// Sets the longest time to wait for the lock. By default, there is no limit.
+    /// Sets the longest time to wait for the lock. By default, there is no limit. If no node answers,
+    /// a wait above zero ends at most 2 s later.
     #[must_use]
     pub fn wait(mut self, wait: Duration) -> Self {
         self.wait = Some(wait);
@@ -94,8 +90,10 @@ impl LockOptions {
     }
 }
 
-/// A lock that this client holds. Dropping this value releases the lock.
+/// A lock that this client holds. Dropping this value releases the lock in the background. If the
+/// runtime stops first, as at the end of `main`, it waits up to 2 s for that.
 #[derive(Debug)]
+#[must_use = "the lock is released when this value is dropped"]
 pub struct Lock {
     client: Client,
     held: HeldLock,
@@ -130,8 +128,26 @@ impl Lock {
         self.kept.certain_for()
     }
 
-    /// Waits until the client is no longer guaranteed to hold the lock. From then on,
-    /// another client could hold it.
+    /// Waits until it is time to stop the work: the lock is lost, or only a third of its time to live
+    /// is certain.
+    pub async fn ending(&self) {
+        self.kept.ending().await;
+    }
+
+    /// The time to live that the managers have granted.
+    #[doc(hidden)]
+    pub fn ttl(&self) -> Duration {
+        self.kept.ttl
+    }
+
+    /// Whether a node has said that the lease has ended, or that the key is deleted.
+    #[doc(hidden)]
+    pub fn is_gone(&self) -> bool {
+        self.kept.is_gone()
+    }
+
+    /// Waits until the client is no longer guaranteed to hold the lock: its key is deleted, its lease
+    /// is revoked, or no renewal has succeeded in time. From then on, another client could hold it.
     pub async fn lost(&self) {
         self.nearly_lost(Duration::ZERO).await;
     }
@@ -143,9 +159,10 @@ impl Lock {
     }
 
     /// Releases the lock. After this method has succeeded, the next client can acquire the lock.
+    /// If no node answers, this tries for up to 9 s, also if the future is dropped.
     ///
     /// # Errors
-    /// [`Code::UnknownLease`] if the client had already lost the lock.
+    /// [`Code::UnknownLease`] if the lease had already ended.
     pub async fn release(self) -> Result<(), Error> {
         self.kept.release().await
     }
@@ -154,6 +171,7 @@ impl Lock {
 /// The leadership of this client in an election. If this value is dropped, the client
 /// resigns.
 #[derive(Debug)]
+#[must_use = "the client resigns when this value is dropped"]
 pub struct Leadership(Lock);
 
 impl Deref for Leadership {
@@ -180,7 +198,7 @@ impl Leadership {
     /// leader.
     ///
     /// # Errors
-    /// [`Code::UnknownLease`] if the client had already lost the leadership.
+    /// [`Code::UnknownLease`] if the lease had already ended.
     pub async fn resign(self) -> Result<(), Error> {
         self.0.release().await
     }
@@ -194,6 +212,7 @@ pub struct Observe {
     /// The revision of the leader's entry in the last response, or 0 if there was no leader. This
     /// is `None` before the first response.
     known: Option<u64>,
+    failures: usize,
 }
 
 impl Observe {
@@ -202,16 +221,21 @@ impl Observe {
     /// newest state.
     ///
     /// # Errors
-    /// Fails if no node answers. The next call tries again.
+    /// Fails if no node answers. The next call waits a moment, and tries again.
     pub async fn next(&mut self) -> Result<Option<LockPlace>, Error> {
         loop {
             let after = self.known.map(|revision| revision.to_string());
-            let wait = after.as_ref().map(|_| milliseconds(ROUND));
+            let (round, time) = self.client.round(ROUND, self.client.consistent_timeout());
+            let wait = after.as_ref().map(|_| format!("{}ms", round.as_millis()));
             let path = format!("/v1/elections/{}", percent_encode(&self.name));
             let parameters = [("after", after.as_deref()), ("wait", wait.as_deref())];
             let call = Call::get(query(&path, &parameters));
-            let time = ROUND + self.client.consistent_timeout();
-            let queue: LockQueue = self.client.json(call, time).await?;
+            if self.failures > 0 {
+                sleep(retry::wait(self.failures)).await;
+            }
+            let queue = self.client.json::<LockQueue>(call, time).await;
+            let queue = queue.inspect_err(|_| self.failures += 1)?;
+            self.failures = 0;
             let leader = queue.holders.into_iter().next();
             let revision = leader.as_ref().map_or(0, |leader| leader.revision);
             if self.known.replace(revision) != Some(revision) {
@@ -226,7 +250,7 @@ impl Client {
     /// which they asked for it.
     ///
     /// If `etcdctl` or an etcd client holds a lock with the same name, this client waits
-    /// for that lock too.
+    /// for that lock too. Once the client has a lease, the wait outlasts any outage.
     ///
     /// # Errors
     /// [`Code::LockHeld`]: the wait has timed out, and another client holds the lock. See
@@ -303,6 +327,7 @@ impl Client {
             client: self.clone(),
             name: name.into(),
             known: None,
+            failures: 0,
         }
     }
 
@@ -326,8 +351,13 @@ impl Client {
         Ok(list.elections)
     }
 
-    /// Waits until this client holds the lock or wins the election, or until the future `stop`
-    /// completes.
+    /// The holders and the waiters of one lock or election.
+    #[doc(hidden)]
+    pub async fn queue(&self, name: &str) -> Result<LockQueue, Error> {
+        let call = Call::get(format!("/v1/locks/{}", percent_encode(name)));
+        self.json(call, self.consistent_timeout()).await
+    }
+
     async fn take<S>(
         &self,
         path: &str,
@@ -335,69 +365,14 @@ impl Client {
         options: &LockOptions,
         stop: impl Future<Output = S>,
     ) -> Result<Result<Lock, S>, Error> {
-        let mut stop = pin!(stop);
-        let kept = tokio::select! {
-            kept = self.keep_lease(options.ttl) => kept?,
-            stop = &mut stop => return Ok(Err(stop)),
+        let request = waiter::Request {
+            path,
+            value,
+            ttl: options.ttl,
+            wait: options.wait,
         };
-        let taken = tokio::select! {
-            held = self.wait(path, value, options, &kept) => held.map(Ok),
-            stop = stop => Ok(Err(stop)),
-        };
-        let ended = match taken {
-            Ok(Ok(held)) => {
-                return Ok(Ok(Lock {
-                    client: self.clone(),
-                    held,
-                    kept,
-                }));
-            }
-            Ok(Err(stop)) => Ok(Err(stop)),
-            Err(error) => Err(error),
-        };
-        // The client did not get the lock. Revoke the lease, so that the next client in
-        // the queue does not have to wait until the lease expires. If no node answers,
-        // the lease expires by itself.
-        let _ = timeout(self.timeout, kept.release()).await;
-        ended
+        let taken = waiter::take(self, request, stop).await?;
+        let client = self.clone();
+        Ok(taken.map(|(held, kept)| Lock { client, held, kept }))
     }
-
-    async fn wait(
-        &self,
-        path: &str,
-        value: &[u8],
-        options: &LockOptions,
-        kept: &KeptLease,
-    ) -> Result<HeldLock, Error> {
-        let began = Instant::now();
-        loop {
-            let left = options
-                .wait
-                .map(|wait| wait.saturating_sub(began.elapsed()));
-            let round = left.unwrap_or(ROUND).min(ROUND);
-            let wait = milliseconds(round);
-            let path = query(path, &[("lease", Some(&kept.id)), ("wait", Some(&wait))]);
-            // It is safe to repeat this request. The retry uses the same lease, so the client keeps
-            // its position in the queue.
-            let call = Call::new(Method::POST, path).body(value.to_vec());
-            let time = round + self.consistent_timeout();
-            let answer = self.json(call.repeatable(), time).await;
-            let is_certain = !kept.certain_for().is_zero();
-            let is_late = options.wait.is_some_and(|wait| wait <= began.elapsed());
-            match answer {
-                Ok(held) if kept.is_fresh() => return Ok(held),
-                // The lock was granted, but an answer was slow, or this process was paused. The
-                // lease may have expired, or be about to, so send the request again.
-                Ok(_) => {}
-                Err(error) if error.is(Code::LockHeld) && !is_late => continue,
-                Err(error) if is_late || !is_certain || !error.may_pass() => return Err(error),
-                Err(_) => {}
-            }
-            sleep(PAUSE).await;
-        }
-    }
-}
-
-fn milliseconds(time: Duration) -> String {
-    format!("{}ms", time.as_millis())
 }

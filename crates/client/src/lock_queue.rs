@@ -42,6 +42,17 @@ pub struct LockQueue {
     pub waiting_count: u64,
 }
 
+impl LockQueue {
+    /// Whether this is no client's place, but another key under `NAME/`. It blocks the lock.
+    #[doc(hidden)]
+    pub fn is_stray(&self, place: &LockPlace) -> bool {
+        let end = place.key.strip_prefix(&self.name);
+        let end = end.and_then(|end| end.strip_prefix('/'));
+        let lease = u64::from_str_radix(&place.lease, 16).map(u64::cast_signed);
+        end.is_some_and(|end| i64::from_str_radix(end, 16).ok() != lease.ok().or(Some(0)))
+    }
+}
+
 /// A client that has a lock, or waits for it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]

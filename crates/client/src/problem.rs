@@ -28,8 +28,8 @@ pub struct Problem {
     /// The stable code for this kind of error; see docs/errors.md.
     #[cfg_attr(feature = "openapi", schema(example = "member_alive"))]
     pub code: String,
-    /// Only for the code `ambiguous_name`: the ids of all members that match the requested name or
-    /// id prefix.
+    /// For the code `ambiguous_name`: the ids of all members that match the requested name or id
+    /// prefix. For `lock_held`: a key that blocks the lock, although it is no client's place.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ids: Vec<String>,
     /// Only for the code `ack_timeout`: how many members have stored the write durably so far.

@@ -16,9 +16,9 @@ use hyper::header::CONTENT_TYPE;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
-use crate::client::{Call, Client, OPERATE_TIMEOUT, body, no_answer, not_understood, within};
+use crate::client::{Call, Client, OPERATE_TIMEOUT, body, no_answer, within};
 use crate::connect::Payload;
-use crate::error::Error;
+use crate::error::{Error, not_understood};
 use crate::path::query;
 use crate::upload::Upload;
 

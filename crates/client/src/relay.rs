@@ -5,9 +5,9 @@ use hyper::body::Incoming;
 use hyper::header::AUTHORIZATION;
 use hyper::{Request, Response, StatusCode};
 
-use crate::client::{Client, no_answer, not_understood, within};
+use crate::client::{Client, no_answer, within};
 use crate::connect::Payload;
-use crate::error::Error;
+use crate::error::{Error, not_understood};
 
 impl Client {
     /// Sends a request with this client's token in place of its own, if it has one. Returns any

@@ -43,8 +43,8 @@ const REPEAT_MAX: Duration = Duration::from_secs(300);
 pub(crate) struct Nodes {
     bases: Vec<String>,
     current: AtomicUsize,
-    /// Which addresses were given without a scheme.
-    pub(crate) lack_scheme: Vec<bool>,
+    /// The addresses as they were given, for those without a scheme.
+    bare: Vec<Option<String>>,
 }
 
 impl Nodes {
@@ -60,7 +60,7 @@ impl Nodes {
         Ok(Self {
             bases,
             current: AtomicUsize::new(first),
-            lack_scheme: Vec::new(),
+            bare: Vec::new(),
         })
     }
 
@@ -68,27 +68,43 @@ impl Nodes {
         Self {
             bases: vec![base.into()],
             current: AtomicUsize::new(0),
-            lack_scheme: Vec::new(),
+            bare: Vec::new(),
         }
     }
 
-    /// The same nodes for a client with a CA, whose token must not cross a network in clear.
+    pub(crate) fn note_given(&mut self, addresses: &[impl AsRef<str>]) {
+        let given = addresses.iter().map(|it| it.as_ref().trim_end_matches('/'));
+        let bare = given.map(|it| (!it.contains("://")).then(|| it.into()));
+        self.bare = bare.collect();
+    }
+
+    /// The same nodes for a client with a CA, whose token must not cross a network in clear. A client
+    /// with a certificate needs TLS `on_loopback` too.
     #[cfg(feature = "tls")]
-    pub(crate) fn secured(&self) -> Self {
+    pub(crate) fn secured(&self, on_loopback: bool) -> Self {
         let mut bases = self.bases.clone();
-        for (base, _) in bases.iter_mut().zip(&self.lack_scheme).filter(|it| *it.1) {
-            let place = base.trim_start_matches("http://");
-            if !place
-                .parse()
-                .is_ok_and(|it: std::net::SocketAddr| it.ip().is_loopback())
-            {
-                *base = format!("https://{place}");
+        for (base, bare) in bases.iter_mut().zip(&self.bare) {
+            let place = base.trim_start_matches("http://").parse();
+            let is_loopback = place.is_ok_and(|it: std::net::SocketAddr| it.ip().is_loopback());
+            if let Some(bare) = bare.as_ref().filter(|_| on_loopback || !is_loopback) {
+                *base = format!("https://{bare}");
             }
         }
         Self {
             bases,
             current: self.current.load(Ordering::Relaxed).into(),
-            lack_scheme: Vec::new(),
+            bare: self.bare.clone(),
+        }
+    }
+
+    #[cfg(feature = "tls")]
+    pub(crate) fn require_tls(&self) -> Result<(), Error> {
+        match self.bases.iter().find(|it| it.starts_with("http:")) {
+            Some(plain) => Err(Error::BadAddress {
+                given: plain.clone(),
+                why: "a client certificate needs https://, and only a client without one uses http://",
+            }),
+            None => Ok(()),
         }
     }
 
@@ -159,6 +175,7 @@ impl Tries<'_> {
             self.round.pop_front();
         }
         self.round.push_back(error.clone());
+        tracing::debug!(event = "request_repeated", node = address, %error);
         self.nodes.turn_from(address);
         self.failed += 1;
         let rounds = self.failed / nodes;

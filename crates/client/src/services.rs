@@ -5,17 +5,18 @@ use std::time::Duration;
 use http_body_util::BodyExt;
 use hyper::Method;
 use hyper::body::Incoming;
-use hyper::header::CONTENT_TYPE;
+use hyper::header::{CONTENT_TYPE, IF_NONE_MATCH};
 use tokio::time::timeout;
 
-use crate::client::{Call, Client, not_understood, within};
-use crate::error::Error;
+use crate::client::{Call, Client, within};
+use crate::error::{Error, not_understood};
 use crate::instance::{Instance, InstanceList, Registration};
 use crate::path::{percent_encode, query};
 
 /// The node writes a line every 15 s. After a longer silence, its host is gone.
 const SILENCE_MAX: Duration = Duration::from_secs(50);
 const LINE_BYTES_MAX: usize = 1 << 20;
+const HOLD: &str = "/v1/services:hold";
 
 /// Which instances [`Client::services`] returns. The default is all.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -70,11 +71,20 @@ impl Client {
     /// See [`Error`]. The methods below can return the same errors. They change the instances of one
     /// node, so a client with several addresses refuses them with [`Error::BadAddress`].
     pub async fn services(&self, wanted: &ServiceQuery) -> Result<InstanceList, Error> {
+        let wait = wanted.after.map(|after| after.1).unwrap_or_default();
+        let time = self.timeout.saturating_add(wait);
+        self.services_within(wanted, time).await
+    }
+
+    pub(crate) async fn services_within(
+        &self,
+        wanted: &ServiceQuery,
+        time: Duration,
+    ) -> Result<InstanceList, Error> {
         let path = match &wanted.name {
             Some(name) => format!("/v1/services/{}", percent_encode(name)),
             None => "/v1/services".into(),
         };
-        let wait = wanted.after.map(|after| after.1);
         let (index, wait_ms) = wanted
             .after
             .map(|it| (it.0.to_string(), format!("{}ms", it.1.as_millis())))
@@ -85,7 +95,6 @@ impl Client {
             ("index", index.as_deref()),
             ("wait", wait_ms.as_deref()),
         ];
-        let time = self.timeout.saturating_add(wait.unwrap_or_default());
         self.json(Call::get(query(&path, &parameters)), time).await
     }
 
@@ -94,10 +103,20 @@ impl Client {
         self.change(registering("/v1/services", registration)).await
     }
 
-    /// Registers an instance for as long as the result lives.
+    /// Registers an instance for as long as the result lives. Equal holds share the instance.
     pub async fn hold(&self, registration: &Registration) -> Result<HeldInstance, Error> {
+        self.held(registering(HOLD, registration)).await
+    }
+
+    /// As [`Client::hold`], but it joins no equal hold.
+    #[doc(hidden)]
+    pub async fn hold_alone(&self, registration: &Registration) -> Result<HeldInstance, Error> {
+        let call = registering(HOLD, registration).with(IF_NONE_MATCH, "*");
+        self.held(call).await
+    }
+
+    async fn held(&self, call: Call) -> Result<HeldInstance, Error> {
         self.check_one_node()?;
-        let call = registering("/v1/services:hold", registration);
         let (response, address) = self.answer(&call, self.timeout).await?;
         let (mut body, mut line) = (response.into_body(), Vec::new());
         let first_line = async {

@@ -15,8 +15,6 @@ use crate::update::Update;
 
 /// The wait of one request. A node whose host has vanished is noticed after this time.
 const WAIT: Duration = Duration::from_secs(15);
-/// The same for a client that has other nodes to turn to.
-const SHORT_WAIT: Duration = Duration::from_secs(3);
 
 /// See [`Client::follow_services`]. To stop following, drop it.
 #[derive(Debug)]
@@ -59,14 +57,10 @@ impl ServicesFollow {
                 return Ok(update);
             }
             self.backoff.over().await;
-            let list = self.client.services(&self.wanted).await;
+            let (wait, time) = self.client.round(WAIT, self.client.timeout);
+            let list = self.client.services_within(&self.wanted, time).await;
             let list = list.inspect_err(|_| self.backoff.fail())?;
             self.backoff = Backoff::default();
-            let wait = if self.client.nodes.count() > 1 {
-                SHORT_WAIT
-            } else {
-                WAIT
-            };
             let is_first = self.wanted.after.replace((list.index, wait)).is_none();
             self.compare(list.instances);
             if is_first || !self.ready.is_empty() {

@@ -1,28 +1,18 @@
 //! A watch: the events of one node, as a stream. The stream ends when the node leaves the cluster.
-//!
-//! Every 15 s, the node sends a keep-alive (a server-sent events comment). If three keep-alives in
-//! a row are missing, the stream returns an error, so the caller does not wait forever.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use futures_core::Stream;
 use hyper::Response;
-use hyper::body::{Body, Incoming};
-use hyper::header::HeaderName;
+use hyper::body::Incoming;
 use serde::de::DeserializeOwned;
-use tokio::time::{Instant, Sleep};
 
-use crate::error::Error;
+use crate::error::{Error, not_understood};
+use crate::event_stream::EventStream;
 use crate::path::query;
-use crate::sse::{Message, Parser};
+use crate::sse::Message;
 use crate::watch_event::WatchEvent;
-
-const SILENCE_MAX: Duration = Duration::from_secs(50);
-/// A client that has other nodes asks for a keep-alive every 2 s. A node that agrees sends it back.
-pub(crate) const PULSE: HeaderName = HeaderName::from_static("dui-pulse");
-const PULSE_SILENCE_MAX: Duration = Duration::from_secs(6);
 
 /// The events to watch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -119,25 +109,15 @@ pub struct Watched {
 /// unknown kind are skipped.
 #[derive(Debug)]
 pub struct Watch {
-    /// The body of the node's HTTP response. `None` after the end of the stream.
-    body: Option<Incoming>,
-    parser: Parser,
-    silence: Pin<Box<Sleep>>,
-    silence_max: Duration,
+    /// `None` after the end of the stream.
+    messages: Option<EventStream>,
     address: String,
 }
 
 impl Watch {
     pub(crate) fn new(response: Response<Incoming>, address: String) -> Self {
-        let silence_max = match response.headers().contains_key(PULSE) {
-            true => PULSE_SILENCE_MAX,
-            false => SILENCE_MAX,
-        };
         Self {
-            body: Some(response.into_body()),
-            parser: Parser::default(),
-            silence: Box::pin(tokio::time::sleep(silence_max)),
-            silence_max,
+            messages: Some(EventStream::new(response, address.clone())),
             address,
         }
     }
@@ -151,71 +131,35 @@ impl Watch {
     pub(crate) fn address(&self) -> &str {
         &self.address
     }
-
-    /// The next event in the bytes that have already arrived.
-    fn parsed(&mut self) -> Option<Result<Watched, Error>> {
-        while let Some(message) = self.parser.pop() {
-            match typed(&message) {
-                Ok(Some(event)) => {
-                    if event == WatchEvent::Leaving {
-                        self.body = None;
-                    }
-                    let id = message.id;
-                    return Some(Ok(Watched { id, event }));
-                }
-                Ok(None) => {}
-                Err(why) => {
-                    let why = format!("event {}: {why}", message.event);
-                    return Some(Err(
-                        self.over(|address| Error::NotUnderstood { address, why })
-                    ));
-                }
-            }
-        }
-        None
-    }
-
-    /// Closes the stream. Calls `error` with the node's address, and returns the resulting error.
-    fn over(&mut self, error: impl FnOnce(String) -> Error) -> Error {
-        self.body = None;
-        error(self.address.clone())
-    }
 }
 
 impl Stream for Watch {
     type Item = Result<Watched, Error>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let this = &mut *self;
-        loop {
-            if let Some(event) = this.parsed() {
-                return Poll::Ready(Some(event));
-            }
-            let Some(body) = &mut this.body else {
-                return Poll::Ready(None);
-            };
-            let Poll::Ready(frame) = Pin::new(body).poll_frame(cx) else {
-                std::task::ready!(this.silence.as_mut().poll(cx));
-                let after = this.silence_max;
-                let error = this.over(|address| Error::Timeout { address, after });
-                return Poll::Ready(Some(Err(error)));
-            };
-            this.silence
-                .as_mut()
-                .reset(Instant::now() + this.silence_max);
-            let broken = match frame {
-                None => Some("the stream ended without a goodbye".to_owned()),
-                Some(Err(why)) => Some(why.to_string()),
-                Some(Ok(frame)) => {
-                    let data = frame.into_data().unwrap_or_default();
-                    this.parser.push(&data).err().map(|why| why.to_string())
+        while let Some(messages) = &mut self.messages {
+            let watched = std::task::ready!(messages.poll(cx)).and_then(|message| {
+                let garbled = |why| {
+                    not_understood(
+                        messages.address(),
+                        format!("event {}: {why}", message.event),
+                    )
+                };
+                let event = typed(&message).map_err(garbled)?;
+                let id = message.id;
+                Ok(event.map(|event| Watched { id, event }))
+            });
+            if let Some(watched) = watched.transpose() {
+                if !watched
+                    .as_ref()
+                    .is_ok_and(|it| it.event != WatchEvent::Leaving)
+                {
+                    self.messages = None;
                 }
-            };
-            if let Some(why) = broken {
-                let error = this.over(|address| Error::Broken { address, why });
-                return Poll::Ready(Some(Err(error)));
+                return Poll::Ready(Some(watched));
             }
         }
+        Poll::Ready(None)
     }
 }
 

@@ -12,6 +12,8 @@ use tokio::sync::watch;
 const HELD: &str = r#"{"name":"a","key":"a/1","token":7,"lease":"1"}"#;
 const UNKNOWN_LEASE: &str = r#"{"type":"about:blank","title":"There is no such lease","status":404,
     "detail":"it has ended","code":"unknown_lease"}"#;
+const UNKNOWN_PATH: &str = r#"{"type":"about:blank","title":"No such path","status":404,
+    "detail":"see /openapi.json","code":"unknown_path"}"#;
 const NOT_READY: &str = r#"{"type":"about:blank","title":"Not ready","status":503,
     "detail":"it starts","code":"not_ready"}"#;
 
@@ -23,12 +25,11 @@ async fn client_of(answers: &'static [(&'static str, &'static str)], ttl_ms: u32
     // The server answers lock requests only when `is_refused` is true. With a short lease, this
     // flag becomes true when the server refuses a renewal. A long lease is not renewed during the
     // test, so in that case the flag is true from the start.
-    let (is_refused, _) = watch::channel(ttl_ms > 1_000);
+    let (is_refused, _) = watch::channel(ttl_ms > 4_000);
     tokio::spawn(async move {
         let mut answers = answers.iter();
         loop {
-            let (mut stream, _) = listener.accept().await.unwrap();
-            let request = request(&mut stream).await;
+            let (stream, request) = next_request(&listener).await;
             let is_refused = is_refused.clone();
             if request.starts_with("POST /v1/leases") {
                 let lease = format!(r#"{{"id":"1","ttl_ms":{ttl_ms}}}"#);
@@ -40,7 +41,7 @@ async fn client_of(answers: &'static [(&'static str, &'static str)], ttl_ms: u32
                     let _ = refused.wait_for(|is_refused| *is_refused).await;
                     answer(stream, status, body).await;
                 });
-            } else if request.starts_with("PUT") {
+            } else {
                 answer(stream, "404 Not Found", UNKNOWN_LEASE).await;
                 is_refused.send_replace(true);
             }
@@ -49,15 +50,27 @@ async fn client_of(answers: &'static [(&'static str, &'static str)], ttl_ms: u32
     Client::new(&address.to_string()).unwrap()
 }
 
-/// Reads the head of an HTTP request. The request must not have a body.
-async fn request(stream: &mut TcpStream) -> String {
-    let mut request = Vec::new();
-    while !request.ends_with(b"\r\n\r\n")
-        && let Ok(byte) = stream.read_u8().await
-    {
-        request.push(byte);
+/// The head of the next request that a node of release 0.4.0 knows.
+async fn next_request(listener: &TcpListener) -> (TcpStream, String) {
+    loop {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        let mut head = Vec::new();
+        while !head.ends_with(b"\r\n\r\n")
+            && let Ok(byte) = stream.read_u8().await
+        {
+            head.push(byte);
+        }
+        let head = String::from_utf8(head).unwrap();
+        let length = head
+            .lines()
+            .find_map(|it| it.strip_prefix("content-length: "));
+        let mut body = vec![0; length.map_or(0, |it| it.parse().unwrap())];
+        let _ = stream.read_exact(&mut body).await;
+        if !head.starts_with("POST /v1/leases:") {
+            return (stream, head);
+        }
+        answer(stream, "404 Not Found", UNKNOWN_PATH).await;
     }
-    String::from_utf8(request).unwrap()
 }
 
 /// Sends an answer. Returns when the client has read it.
@@ -71,7 +84,7 @@ async fn answer(mut stream: TcpStream, status: &str, body: &str) {
 
 #[tokio::test]
 async fn a_lock_that_may_be_lost_when_its_client_learns_of_it_is_not_returned() {
-    let client = client_of(&[("200 OK", HELD), ("404 Not Found", UNKNOWN_LEASE)], 1_000).await;
+    let client = client_of(&[("200 OK", HELD), ("404 Not Found", UNKNOWN_LEASE)], 4_000).await;
     let lost = client.lock("a", &LockOptions::default()).await.unwrap_err();
     assert!(lost.is(Code::UnknownLease), "{lost:?}");
 }
@@ -95,8 +108,7 @@ async fn a_lease_whose_grant_was_slow_is_renewed_before_its_lock_is_returned() {
     let (renewal, is_renewed) = watch::channel(false);
     tokio::spawn(async move {
         loop {
-            let (mut stream, _) = listener.accept().await.unwrap();
-            let request = request(&mut stream).await;
+            let (stream, request) = next_request(&listener).await;
             if request.starts_with("POST /v1/leases") {
                 // The slow link.
                 tokio::time::sleep(Duration::from_millis(1_600)).await;
@@ -116,15 +128,33 @@ async fn a_lease_whose_grant_was_slow_is_renewed_before_its_lock_is_returned() {
 }
 
 #[tokio::test]
+async fn a_lease_whose_grant_took_longer_than_its_time_to_live_is_not_lost() {
+    const LEASE: &str = r#"{"id":"1","ttl_ms":2000}"#;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let client = Client::new(&listener.local_addr().unwrap().to_string()).unwrap();
+    tokio::spawn(async move {
+        let (grant, _) = next_request(&listener).await;
+        // The slow link.
+        tokio::time::sleep(Duration::from_millis(2_100)).await;
+        answer(grant, "200 OK", LEASE).await;
+        loop {
+            answer(next_request(&listener).await.0, "200 OK", LEASE).await;
+        }
+    });
+    let lease = client.keep_lease(Duration::from_secs(2)).await.unwrap();
+    tokio::select! {
+        biased;
+        () = lease.lost() => panic!("the lease is lost"),
+        () = std::future::ready(()) => {}
+    }
+}
+
+#[tokio::test]
 async fn a_renewal_counts_although_the_next_one_was_sent_before_its_answer() {
     const LEASE: &str = r#"{"id":"1","ttl_ms":4000}"#;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let client = Client::new(&listener.local_addr().unwrap().to_string()).unwrap();
-    let next = async || {
-        let (mut stream, _) = listener.accept().await.unwrap();
-        request(&mut stream).await;
-        stream
-    };
+    let next = async || next_request(&listener).await.0;
     let node = async {
         answer(next().await, "200 OK", LEASE).await;
         let mut slow = next().await;

@@ -333,6 +333,7 @@ fn with_tls(mut client: Client, at: &Address) -> Result<Client, Failure> {
             known.map_err(|error| match Tls::check_pair(&chain, &secret) {
                 Err(BadTls::Key(why)) => bad_file(key, why),
                 Err(why) => bad_file(certificate, why),
+                Ok(()) if matches!(error, Error::BadAddress { .. }) => error.into(),
                 Ok(()) => bad_file(certificate, error),
             })
         }

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use super::client::reach;
 use super::cooldown::Cooldown;
 use super::heritage::Heritage;
-use super::holder::host;
+use super::holder::{host, warn};
 use super::runs::Recording;
 use super::slot;
 use crate::args::{ElectArgs, HoldArgs, LockArgs};
@@ -20,16 +20,11 @@ use crate::guard;
 use crate::parent::become_command;
 use crate::screen::Screen;
 use crate::signals::{Children, Signals};
-use crate::tenure::{Task, failed};
+use crate::tenure::{Task, failed, loss};
 use crate::text::Text;
 
-/// The timeout for releasing a lock. If no node answers, the lock is released when its
-/// lease expires.
-const RELEASE_MAX: Duration = Duration::from_secs(2);
 /// How long the holder of a lock gets to begin its cooldown, before a process that may not wait fails.
 const BEGIN_MAX: Duration = Duration::from_secs(5);
-/// The minimum TTL of a lease. The managers raise a shorter TTL to this value.
-const TTL_MIN: Duration = Duration::from_secs(2);
 
 /// What a holder without a command prints.
 #[derive(Serialize)]
@@ -53,6 +48,7 @@ pub(crate) async fn lock(args: LockArgs) -> Result<u8, Failure> {
     check_command(&hold)?;
     let mut signals = signals(&hold)?;
     let (client, target) = reach(&hold.ask, true).await?;
+    let client = client.with_advice(warn);
     let mut heritage = Heritage::of(target, &client).await;
     let who = value(&hold);
     let options = options(&hold).slots(args.slots.unwrap_or(1)).who(&*who);
@@ -110,10 +106,10 @@ pub(crate) async fn lock(args: LockArgs) -> Result<u8, Failure> {
         if let Some(recording) = recording {
             recording.end(&end).await;
         }
-        end?.code(&name)
+        end?.code(&lock)
     };
     let done = run.await;
-    let _ = timeout(RELEASE_MAX, lock.release()).await;
+    let _ = lock.release().await;
     done
 }
 
@@ -124,12 +120,13 @@ pub(crate) async fn elect(args: ElectArgs) -> Result<u8, Failure> {
     check_command(&hold)?;
     let mut signals = signals(&hold)?;
     let (client, target) = reach(&hold.ask, true).await?;
+    let client = client.with_advice(warn);
     let heritage = Heritage::of(target, &client).await;
     let (options, value) = (options(&hold), value(&hold));
     let leadership = client.campaign_until(&name, value, &options, signals.leave());
     let leadership = leadership.await?.map_err(|()| stopped(&name))?;
     let done = meanwhile(&leadership, None, &hold, &heritage, &mut signals).await;
-    let _ = timeout(RELEASE_MAX, leadership.resign()).await;
+    let _ = leadership.resign().await;
     done
 }
 
@@ -165,7 +162,7 @@ async fn meanwhile(
 ) -> Result<u8, Failure> {
     if !args.command.is_empty() {
         let end = task(args, heritage).run(lock, signals).await?;
-        return end.code(lock.name());
+        return end.code(lock);
     }
     let held = HeldLock {
         name: lock.name().into(),
@@ -180,10 +177,7 @@ async fn meanwhile(
     Screen::stdout().answer(args.json, &Holding { held, slot }, || text)?;
     tokio::select! {
         () = signals.leave() => Ok(0),
-        () = lock.lost() => Err(Failure::failed(format!(
-            "no node has renewed the lock '{}' in time: another client may have it now",
-            lock.name()
-        ))),
+        () = lock.lost() => Err(Failure::failed(loss(lock))),
     }
 }
 
@@ -192,7 +186,6 @@ fn task<'a>(args: &'a HoldArgs, heritage: &'a Heritage) -> Task<'a> {
         command: &args.command,
         heritage,
         time_max: args.timeout,
-        ttl: args.ttl.max(TTL_MIN),
     }
 }
 

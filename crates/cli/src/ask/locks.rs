@@ -30,10 +30,20 @@ pub(crate) async fn locks(args: LocksArgs) -> Result<(), Failure> {
         None => (client.locks().await?, None),
     };
     let locks = wanted(locks, &args);
+    // Without a client, nothing shows that a prefix is meant as a lock. Only its name does.
+    let unused = match args
+        .name
+        .as_ref()
+        .filter(|_| locks.is_empty() && !args.json)
+    {
+        Some(name) => client.queue(name).await.ok(),
+        None => None,
+    };
     let (screen, list) = (Screen::stdout(), Listing { locks, runs });
     let (clock, layout) = (args.times.clock(), screen.layout());
     screen.answer(args.json, &list, || {
         let mut text = table(&list.locks, "has it", clock.clone(), layout);
+        unused.iter().for_each(|it| text.push(advice(it)));
         if let Some(runs) = &list.runs {
             text.push(Text::line(""));
             text.push(table_of_runs(runs, &clock, layout));
@@ -62,10 +72,10 @@ fn table(queues: &[LockQueue], holds: &str, clock: Clock, layout: Layout) -> Tex
     for queue in queues {
         for holder in &queue.holders {
             let state = Cell::painted(holds, Paint::Good);
-            table.row(row(&queue.name, state, holder, &clock));
+            table.row(row(queue, state, holder, &clock));
         }
         for place in &queue.waiting {
-            table.row(row(&queue.name, "waits".into(), place, &clock));
+            table.row(row(queue, "waits".into(), place, &clock));
         }
     }
     let mut text = table.render(layout);
@@ -75,8 +85,22 @@ fn table(queues: &[LockQueue], holds: &str, clock: Clock, layout: Layout) -> Tex
         if more > 0 {
             text.push(Text::line(format!("… {more} more wait for {}", queue.name)));
         }
+        text.push(advice(queue));
     }
     text
+}
+
+/// Names the first key that blocks a queue, or will block it.
+fn advice(queue: &LockQueue) -> Text {
+    let mut places = queue.holders.iter().chain(&queue.waiting);
+    let (Some(stray), name) = (places.find(|it| queue.is_stray(it)), &queue.name) else {
+        return Text::default();
+    };
+    Text::line(format!(
+        "the key '{}' blocks '{name}', as each key under '{name}/' does: move that key elsewhere, \
+         or choose another name for the lock",
+        stray.key
+    ))
 }
 
 fn table_of_runs(runs: &Runs, clock: &Clock, layout: Layout) -> Text {
@@ -114,9 +138,14 @@ fn duration(ms: u64) -> String {
     }
 }
 
-fn row(name: &str, state: Cell, place: &LockPlace, clock: &Clock) -> Vec<Cell> {
+fn row(queue: &LockQueue, state: Cell, place: &LockPlace, clock: &Clock) -> Vec<Cell> {
+    let name = queue.name.as_str().into();
+    if queue.is_stray(place) {
+        let (state, key) = (Cell::painted("blocks", Paint::Bad), Cell::value(&place.key));
+        return vec![name, state, key, "-".into(), "-".into(), "-".into()];
+    }
     vec![
-        name.into(),
+        name,
         state,
         Cell::value(shown(&place.value)),
         place.token.to_string().into(),

@@ -63,7 +63,7 @@ impl Present {
             Follow::Entries(follow) => change(follow.next().await?).map(|(change, entry)| {
                 let event = WatchEvent::ConsistentChanged(ConsistentChange { change, entry });
                 Told {
-                    id: None,
+                    id: follow.event_id().map(Into::into),
                     event,
                     replayed,
                 }

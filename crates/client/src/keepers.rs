@@ -1,0 +1,78 @@
+//! Keepers: the handles by which a client and its leases reach the task that renews them.
+//!
+//! Each runtime has its own task, because another runtime may stop or stand still.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::time::Duration;
+
+use tokio::runtime::{Handle, Id};
+use tokio::sync::{mpsc, watch};
+
+use crate::schedule::Certainty;
+
+/// Clones of a client share them while they have the same credentials.
+#[derive(Debug, Default)]
+pub(crate) struct Keepers(Mutex<HashMap<Id, Weak<Keeper>>>);
+
+/// The task ends with the last handle.
+#[derive(Debug)]
+pub(crate) struct Keeper {
+    pub(crate) runtime: Handle,
+    /// When the last attempts at a revocation must end, once the runtime stops.
+    pub(crate) deadline: OnceLock<Duration>,
+    unrevoked: Mutex<BTreeSet<String>>,
+    commands: mpsc::UnboundedSender<Command>,
+}
+
+#[derive(Debug)]
+pub(crate) enum Command {
+    Keep(String, Duration, watch::Sender<Certainty>),
+    /// The lease now holds the lock with this key and this token.
+    Hold(String, String, u64),
+    Forget(String),
+}
+
+impl Keepers {
+    /// The keeper of the present runtime. If there is none, it runs `task`.
+    pub(crate) fn get<F>(
+        &self,
+        task: impl FnOnce(mpsc::UnboundedReceiver<Command>) -> F,
+    ) -> Arc<Keeper>
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let runtime = Handle::current();
+        let mut keepers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        // A new runtime can have the id of one that has stopped.
+        let running = keepers.get(&runtime.id()).and_then(Weak::upgrade);
+        if let Some(keeper) = running.filter(|it| !it.commands.is_closed()) {
+            return keeper;
+        }
+        keepers.retain(|_, keeper| keeper.strong_count() > 0);
+        let (commands, received) = mpsc::unbounded_channel();
+        runtime.spawn(task(received));
+        let keeper = Arc::new(Keeper {
+            runtime,
+            deadline: OnceLock::new(),
+            unrevoked: Mutex::default(),
+            commands,
+        });
+        keepers.insert(keeper.runtime.id(), Arc::downgrade(&keeper));
+        keeper
+    }
+}
+
+impl Keeper {
+    pub(crate) fn send(&self, command: Command) {
+        // This fails only if the runtime has stopped. The lease then lapses.
+        let _ = self.commands.send(command);
+    }
+
+    /// The leases whose revocation has begun, and has not ended.
+    pub(crate) fn unrevoked(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.unrevoked
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+}
