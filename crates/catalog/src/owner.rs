@@ -196,6 +196,7 @@ impl Owner {
     // --- commands ---
 
     /// Adds an instance, or replaces the one with its id. Checks that stay keep their status.
+    /// Holders with equal definitions share their instance.
     ///
     /// # Errors
     /// [`Refused`].
@@ -233,10 +234,18 @@ impl Owner {
                 let why = "only the node's settings file can have a check with a command: use http, tcp, grpc or ttl";
                 return Err(Invalid(why.into()).into());
             }
-            taken.map_or(Ok(()), |slot| self.check_free(slot))?;
+            let is_equal_hold = |slot| {
+                let earlier: &Registered = &self.own[&slot].registered;
+                [origin, earlier.origin] == [Origin::Holder; 2] && *earlier.definition == definition
+            };
+            let replaced = taken.filter(|slot| !is_equal_hold(*slot));
+            replaced.map_or(Ok(()), |slot| self.check_free(slot))?;
         }
         let slot = taken.or_else(|| self.free_slot()).ok_or(Refused::Full)?;
         let serial = self.put(now, slot, Arc::new(definition), origin)?;
+        if origin == Origin::Holder {
+            self.edit(slot, |own| own.holders += 1);
+        }
         self.gather(now);
         Ok(serial)
     }
@@ -252,10 +261,20 @@ impl Owner {
             .ok_or(Refused::Unknown)
     }
 
-    /// Removes an instance whose holder has let go, unless it was registered again.
+    /// Refuses an id that is held or configured, whatever its definition.
+    #[doc(hidden)]
+    pub fn check_untaken(&self, id: &str) -> Result<(), Refused> {
+        self.slots.get(id).map_or(Ok(()), |it| self.check_free(*it))
+    }
+
+    /// Removes an instance whose last holder has let go, unless it was registered again.
     pub fn release(&mut self, id: &str, serial: Serial) {
         if self.get(id).is_some_and(|it| it.serial == serial) {
-            self.end(self.slots[id], "its holder has let go");
+            let slot = self.slots[id];
+            self.edit(slot, |own| own.holders = own.holders.saturating_sub(1));
+            if self.own[&slot].holders == 0 {
+                self.end(slot, "its holder has let go");
+            }
         }
     }
 
@@ -515,6 +534,7 @@ impl Owner {
                 serial: self.serial,
             },
             checks,
+            holders: 0,
             times: (
                 earlier.as_ref().map_or(self.latest_ms, |own| own.times.0),
                 self.latest_ms,

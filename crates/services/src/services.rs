@@ -152,17 +152,24 @@ impl Services {
     /// Adds an instance, or replaces the one with the same id.
     pub async fn register(&self, definition: Definition) -> Result<Listed, Error> {
         let id = definition.id();
-        self.add(definition, Origin::Client)?;
+        self.add(definition, Origin::Client, false)?;
         let listed = self.own(&id);
         self.stored().await.and(listed)
     }
 
-    /// Adds an instance that ends with the result. Nobody else can replace or remove it. If the
-    /// program ends first, the restarted node waits 5 s for it to be held again.
+    /// Adds an instance that ends with the result, or with the last of several equal holds. Nobody
+    /// else can replace or remove it. If the program ends first, the restarted node waits 5 s for it
+    /// to be held again.
     pub async fn hold(&self, definition: Definition) -> Result<Held, Error> {
+        self.hold_as(definition, false).await
+    }
+
+    /// With `is_alone`, it does not join an equal hold.
+    #[doc(hidden)]
+    pub async fn hold_as(&self, definition: Definition, is_alone: bool) -> Result<Held, Error> {
         let id = definition.id();
         let held = Held {
-            serial: Some(self.add(definition, Origin::Holder)?),
+            serial: Some(self.add(definition, Origin::Holder, is_alone)?),
             services: self.clone(),
             id,
         };
@@ -221,10 +228,15 @@ impl Services {
         }
     }
 
-    fn add(&self, definition: Definition, origin: Origin) -> Result<Serial, Error> {
+    fn add(&self, definition: Definition, origin: Origin, is_alone: bool) -> Result<Serial, Error> {
         definition.validate().map_err(Refused::from)?;
         checks::allow(&self.state, &definition)?;
-        self.change(|owner, now| owner.register(now, definition, origin))
+        self.change(|owner, now| {
+            if is_alone {
+                owner.check_untaken(&definition.id())?;
+            }
+            owner.register(now, definition, origin)
+        })
     }
 
     fn change<T>(

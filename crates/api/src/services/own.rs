@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use axum::Extension;
 use axum::extract::State;
-use axum::http::header::CONTENT_TYPE;
+use axum::http::HeaderMap;
+use axum::http::header::{CONTENT_TYPE, IF_NONE_MATCH};
 use axum::response::{IntoResponse, Response};
 use dui_client::{Code, Instance, Problem, Registration};
 use dui_kv::Level;
@@ -60,6 +61,7 @@ pub(crate) async fn register(
 /// Register an instance for as long as the response stays open.
 ///
 /// If the node stops, the response ends. Hold the instance again within 5 s of the node's start.
+/// Equal registrations share the instance. With `If-None-Match: *`, the request joins no other.
 #[utoipa::path(
     post, path = "/v1/services:hold", operation_id = "holdInstance", tag = "services",
     request_body = Registration,
@@ -77,13 +79,15 @@ pub(crate) async fn hold(
     client: Principal,
     in_flight: InFlight,
     connection: Option<Extension<Connection>>,
+    headers: HeaderMap,
     Body(body): Body,
 ) -> Result<Response, Refusal> {
     let definition = permitted(&app, &client, parse(&body)?)?;
     let slot = app
         .open_stream(in_flight.into_client())
         .map_err(too_many_watchers)?;
-    let held = app.services()?.hold(definition).await?;
+    let is_alone = headers.get(IF_NONE_MATCH).is_some_and(|it| it == "*");
+    let held = app.services()?.hold_as(definition, is_alone).await?;
     let first = serde_json::json!(instance(&app.services()?.own(held.id())?));
     let connection = connection.map(|Extension(connection)| connection);
     if let Some(connection) = &connection {

@@ -50,6 +50,8 @@ pub(super) struct Own {
     pub(super) definitions: Definitions,
     pub(super) checks: Vec<CheckState>,
     pub(super) maintenance: Option<String>,
+    /// How many hold it, such as the workers of one server.
+    pub(super) holders: usize,
     /// Until when the holder may return. `None` if it is there, or if there is none.
     pub(super) vacant_until: Option<Mono>,
     pub(super) times: Times,

@@ -117,6 +117,20 @@ fn a_client_can_neither_replace_nor_remove_what_is_held_or_configured() {
 }
 
 #[test]
+fn equal_holds_share_an_instance_until_the_last_one_lets_go() {
+    let mut site = Site::of(&["ann"]);
+    let web = json!({"name": "web", "tags": ["a"]});
+    let holds = [(); 2].map(|()| site.register_as(0, web.clone(), Origin::Holder).unwrap());
+    let other = site.register_as(0, json!({"name": "web"}), Origin::Holder);
+    assert_eq!(other, Err(Refused::Held));
+    assert_eq!(site.register_as(0, web, Origin::Client), Err(Refused::Held));
+    for (hold, left) in holds.into_iter().zip([1, 0]) {
+        site.agents[0].owner.release("web-0", hold);
+        assert_eq!(site.agents[0].owner.instances().count(), left);
+    }
+}
+
+#[test]
 fn a_full_node_refuses_more_and_keeps_what_it_has() {
     let mut site = Site::of(&["ann", "bo"]);
     let checked =

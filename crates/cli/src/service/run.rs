@@ -207,7 +207,8 @@ async fn hold(
         true => None,
         false => crash::predecessor(client, &registration.name, id).await,
     };
-    let held = client.hold(registration).await;
+    // A second run with the same id is a mistake, and its crash would count for the first one.
+    let held = client.hold_alone(registration).await;
     let mut held = held.inspect_err(|_| was_listed.set(before))?;
     let it = held.instance();
     say(&format!(
