@@ -30,6 +30,7 @@ def main(show):
         ["schemathesis", "--config-file", str(config), "run", f"http://{node.client}/openapi.json",
          "--url", f"http://{node.client}", "--checks", checks, "--max-examples", str(EXAMPLES),
          "--exclude-path", "/v1/leave", "--exclude-path", "/v1/watch", "--exclude-path", "/v1/services:hold",
+         "--exclude-path", "/v1/leases:watch",
          "--exclude-tag", "health", "--request-timeout", str(ANSWER_S), "--seed", "7"],
         capture_output=True, text=True, cwd=show.dir)
     for line in run.stdout.splitlines():

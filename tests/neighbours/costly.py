@@ -30,6 +30,7 @@ def of_http(lease):
     """What follows the path, and the body."""
     everything, instance = f"?prefix={PREFIX}", {"name": "batch", "id": f"b{COUNTER}", "port": 80}
     put, tree = {"op": "put", "key": "batch/done", "value": "v"}, {"Verb": "get-tree", "Key": PREFIX}
+    locks = {"leases": [{"id": lease, "key": f"{PREFIX}{number:08}", "token": 2} for number in range(10_000)]}
     return {
         "PUT /v1/shared": ("?key=batch/large", LARGE),
         "PUT /v1/shared/{*key}": ("", LARGE),
@@ -49,6 +50,8 @@ def of_http(lease):
         "POST /v1/consistent:txn": ("", {"success": [put, {"op": "get", "key": PREFIX, "prefix": True}]}),
         "POST /v1/consistent:compact": ("?rev=2", b""),
         "POST /v1/leases": ("?ttl=60s", b""),
+        "POST /v1/leases:renew": ("", locks),
+        "POST /v1/leases:watch": ("", locks),
         **{f"POST /v1/{path}": (f"?lease={lease}", PAYLOAD) for path in (
             "locks/{name}/acquire", "locks/{name}/release", "elections/{name}/campaign",
             "elections/{name}/proclaim", "elections/{name}/resign")},

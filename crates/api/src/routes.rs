@@ -19,7 +19,7 @@ use utoipa::openapi::path::{Operation, PathItem};
 use crate::access::auth::Role;
 use crate::access::guard::{JOIN, Routes};
 use crate::app::App;
-use crate::consistent::{elections, lease, locks, txn};
+use crate::consistent::{elections, holdings, lease, locks, txn};
 use crate::consul::{agent, catalog, checks, store};
 use crate::control::recover::BACKUP_BYTES_MAX;
 use crate::control::{
@@ -173,6 +173,8 @@ routes! {
         get "/v1/leases/{id}" Read lease::read;
         put "/v1/leases/{id}" Write lease::keep_alive;
         delete "/v1/leases/{id}" Write lease::revoke;
+        post "/v1/leases:renew" Write holdings::renew [|_| holdings::BODY_BYTES_MAX];
+        post "/v1/leases:watch" Write holdings::watch [|_| holdings::BODY_BYTES_MAX];
         get "/v1/locks" Read locks::list;
         get "/v1/locks/{name}" Read locks::look;
         post "/v1/locks/{name}/acquire" Write locks::acquire;
@@ -456,6 +458,8 @@ mod tests {
         ("delete", "/v1/leases/{id}", Some("write")),
         ("get", "/v1/leases/{id}", Some("read")),
         ("put", "/v1/leases/{id}", Some("write")),
+        ("post", "/v1/leases:renew", Some("write")),
+        ("post", "/v1/leases:watch", Some("write")),
         ("post", "/v1/leave", Some("admin")),
         ("get", "/v1/locks", Some("read")),
         ("get", "/v1/locks/{name}", Some("read")),

@@ -26,10 +26,6 @@ const WORDS: &[(&str, &str)] = &[
         "; reads with stale=true need no leader",
         "; reads with --stale need no leader",
     ),
-    (
-        ": this client keeps its place in the queue; send the same request again to keep waiting, or release the place",
-        "",
-    ),
     ("GET /v1/consistent", "\"dui list --consistent\""),
     ("GET /v1/leases", "\"dui lease list\""),
     ("POST /v1/leases", "\"dui lease grant\""),

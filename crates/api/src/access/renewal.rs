@@ -24,7 +24,8 @@ pub(crate) fn renews(request: &Request) -> bool {
     match *request.method() {
         Method::PUT => PUTS.iter().any(|route| path.starts_with(route)),
         Method::POST => {
-            path == "/etcdserverpb.Lease/LeaseKeepAlive"
+            path == "/v1/leases:renew"
+                || path == "/etcdserverpb.Lease/LeaseKeepAlive"
                 || path.starts_with("/v3") && path.ends_with("/lease/keepalive")
                 || path.starts_with("/v1/instances/") && path.ends_with("/heartbeat")
         }

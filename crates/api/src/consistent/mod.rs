@@ -10,6 +10,7 @@ pub(crate) mod convert;
 pub(crate) mod elections;
 mod guard;
 pub(crate) mod history;
+pub(crate) mod holdings;
 pub(crate) mod keys;
 pub(crate) mod lease;
 pub(crate) mod locks;

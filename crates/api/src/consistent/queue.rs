@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dui_client::{Code, HeldLock, LockPlace, LockQueue, Revision, parse_duration, rfc3339};
 use dui_kv::{Compare, DeleteRangeRequest, Operation, RequestOp, TxnRequest};
-use dui_node::service::{Looked, Queue, Queues, Shown, Wanted, lock_key};
+use dui_node::service::{Error, Looked, Queue, Queues, Round, Shown, Wanted, is_stray, lock_key};
 use serde::Deserialize;
 use tokio::time::timeout;
 use utoipa::IntoParams;
@@ -83,7 +83,7 @@ pub(super) async fn take(
 ) -> Result<Json<HeldLock>, Refusal> {
     let time = Duration::from_millis(wanted.wait_ms) + GRACE;
     let service = app.service();
-    let waiting = service.wait(wanted.clone());
+    let waiting = service.round(wanted.clone());
     let permit = Permit::judged(app, client);
     let standing = permit.wait_for(timeout(time, waiting)).await;
     if standing.is_err() {
@@ -91,11 +91,18 @@ pub(super) async fn take(
         // deletion, they have seen the loss of the right too, and remove the place.
         let _ = leave(app, name.clone(), wanted.lease, Once(None)).await;
     }
-    let standing = standing?;
-    let standing = standing.map_err(|_| held(&name, b""))?.map_err(unwritten)?;
-    if !standing.is_held {
-        return Err(held(&name, &standing.first));
-    }
+    let standing = match standing? {
+        Ok(Ok(standing)) if standing.is_held => standing,
+        Ok(Ok(standing)) => return Err(held(&name, &standing)),
+        Ok(Err(Error::Refused(dui_kv::Error::LeaseNotFound))) => {
+            let detail = format!(
+                "this client has no place in the queue of '{name}': its lease has ended, or its key was deleted"
+            );
+            return Err(Refusal::new(Code::UnknownLease, detail));
+        }
+        Ok(Err(error)) => return Err(unwritten(error)),
+        Err(_) => return Err(held(&name, &Round::default())),
+    };
     Ok(Json(HeldLock {
         name,
         key: key_text(&standing.key),
@@ -201,8 +208,8 @@ pub(super) async fn all(
     let paging = Paging::new(page)?;
     let Queues { queues } = app.service().queues().await.map_err(unread)?;
     let is_wanted = |queue: &Queue| {
-        let first = queue.places.first();
-        first.is_some_and(|first| of_lock(&first.value).is_some() == are_locks)
+        let is_lock = first_client(queue).is_none_or(|first| of_lock(&first.value).is_some());
+        is_lock == are_locks
     };
     let mut queues: Vec<Queue> = queues.into_iter().filter(is_wanted).collect();
     // One character for each byte keeps the order, also of names that are not UTF-8.
@@ -240,14 +247,20 @@ fn of_lock(value: &[u8]) -> Option<(usize, &[u8])> {
     Some(several.unwrap_or((1, text)))
 }
 
+/// The value of a stray key says nothing about the queue.
+fn first_client(queue: &Queue) -> Option<&Shown> {
+    let mut places = queue.places.iter();
+    places.find(|it| !is_stray(&queue.name, &it.key, it.lease))
+}
+
 fn shown(queue: Queue, now_ms: u64) -> LockQueue {
+    let slots = first_client(&queue).and_then(|first| of_lock(&first.value));
+    let slots = slots.map_or(1, |(slots, _)| slots).min(queue.places.len());
     let Queue {
         name,
         places,
         count,
     } = queue;
-    let slots = places.first().and_then(|first| of_lock(&first.value));
-    let slots = slots.map_or(1, |(slots, _)| slots).min(places.len());
     let mut holders: Vec<_> = places.into_iter().map(|it| place(it, now_ms)).collect();
     let mut waiting = holders.split_off(slots);
     waiting.truncate(WAITING_MAX);
@@ -274,17 +287,21 @@ fn place(shown: Shown, now_ms: u64) -> LockPlace {
     }
 }
 
-fn held(name: &str, first: &[u8]) -> Refusal {
-    let who = of_lock(first).map_or(first, |(_, who)| who);
-    let who = match who {
+/// Our clients give their place up before they pass this on, so the text holds in both cases.
+fn held(name: &str, round: &Round) -> Refusal {
+    if let Some(key) = round.stray.as_deref().map(key_text) {
+        let detail = format!(
+            "the key '{}' blocks '{name}', as each key under '{name}/' does: move that key \
+             elsewhere, or choose another name for the lock",
+            short(&key)
+        );
+        return Refusal::blocked(detail, key);
+    }
+    let who = match of_lock(&round.first).map_or(&round.first[..], |(_, who)| who) {
         [] => "another client".into(),
         who => format!("'{}'", short(&String::from_utf8_lossy(who))),
     };
-    let detail = format!(
-        "{who} holds '{name}': this client keeps its place in the queue; send the same request \
-         again to keep waiting, or release the place"
-    );
-    Refusal::new(Code::LockHeld, detail)
+    Refusal::new(Code::LockHeld, format!("{who} holds '{name}'"))
 }
 
 fn now_ms() -> u64 {

@@ -22,6 +22,13 @@ impl Refusal {
         Self(Box::new(Problem::new(code, detail)))
     }
 
+    /// Creates the refusal of a lock that `key` blocks.
+    pub(crate) fn blocked(detail: String, key: String) -> Self {
+        let mut refusal = Self::new(Code::LockHeld, detail);
+        refusal.0.ids = vec![key];
+        refusal
+    }
+
     /// Creates the refusal for a request that matches several members. `ids` has their ids.
     pub(crate) fn ambiguous(detail: String, ids: Vec<String>) -> Self {
         let mut refusal = Self::new(Code::AmbiguousName, detail);

@@ -17,15 +17,15 @@
 mod consistent_feed;
 mod leader_feed;
 mod present;
+mod pulse;
 
 use std::convert::Infallible;
-use std::time::Duration;
 
 use axum::Extension;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::IntoResponse;
-use axum::response::sse::{Event as Message, KeepAlive, Sse};
+use axum::response::sse::Event as Message;
 use dui_client::{ChangeKind, Code, Forgotten, Problem, SharedChange};
 use dui_kv::{KeySet, Keys, Level};
 use dui_node::core::{Entry, Event, Member, RunId};
@@ -51,14 +51,7 @@ use crate::shared::entry_json::json_bytes;
 use consistent_feed::{ConsistentFeed, News, Place, change};
 use leader_feed::LeaderFeed;
 use present::Present;
-
-/// The longest time that a stream stays silent. After this time, the node sends an SSE comment.
-/// This traffic lets both sides detect a broken connection, and stops proxies from closing the
-/// connection as idle.
-const KEEP_ALIVE: Duration = Duration::from_secs(15);
-/// With this header, a client asks for a shorter time, so that it can soon leave a silent node.
-const PULSE: &str = "dui-pulse";
-const PULSE_EVERY: Duration = Duration::from_secs(2);
+pub(crate) use pulse::pulsing;
 
 /// A stream that begins after this sequence number begins with a `reset`.
 const NEVER_KEPT: u64 = u64::MAX;
@@ -120,7 +113,8 @@ pub(crate) struct WatchQuery {
 /// `complete`, you have the same entries as the node.
 ///
 /// *Consistent entries.* `consistent_changed` contains the kind of the change, and the
-/// entry. Each change is sent once, in the order of the revisions. `progress` contains a
+/// entry. Each change is sent once, in the order of the revisions. The id of the last change of a
+/// revision ends with `.0`, and that of no other change. `progress` contains a
 /// revision, and means that you have received all changes up to this revision. If you have
 /// not set a start revision, `progress` comes before the first change. Later, `progress` is
 /// sent from time to time. `compacted` also contains a revision, and means that the changes
@@ -210,10 +204,7 @@ pub(crate) async fn watch(
         let message = feed.next().await.filter(|_| !feed.permit.is_revoked())?;
         Some((Ok::<_, Infallible>(message), feed))
     });
-    let messages = stream::iter(opening).chain(messages);
-    let pulse = headers.contains_key(PULSE).then_some([(PULSE, "true")]);
-    let keep_alive = KeepAlive::new().interval(pulse.map_or(KEEP_ALIVE, |_| PULSE_EVERY));
-    Ok((pulse, Sse::new(messages).keep_alive(keep_alive)))
+    Ok(pulsing(&headers, stream::iter(opening).chain(messages)))
 }
 
 pub(crate) fn too_many_watchers(full: Full) -> Refusal {

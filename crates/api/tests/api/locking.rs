@@ -2,10 +2,14 @@
 
 use std::time::Duration;
 
+use axum::body::Body;
+use axum::http::Request;
 use dui_client::{Client, Code, ConsistentOptions, Lock, LockOptions, LockPlace};
+use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use crate::nodes::{DEADLINE, TestNode, eventually};
+use crate::nodes::{DEADLINE, TestNode, answer, eventually};
+use crate::rights;
 
 /// Starts two managers, and waits until both know the leader. Also returns a client that uses both
 /// managers.
@@ -140,4 +144,61 @@ async fn all_learn_what_each_leader_announces() {
     assert!(second.unwrap().token() > token);
     let empty = client.campaign("db", "", &options).await.unwrap_err();
     assert!(empty.is(Code::BadRequest), "{empty:?}");
+}
+
+/// The status, and the code of the problem or of each failed lease.
+async fn renew(node: &TestNode, token: &str, body: Value) -> (u16, Vec<String>) {
+    let request = Request::post("/v1/leases:renew")
+        .header("host", "localhost")
+        .header("authorization", format!("Bearer {token}"));
+    let request = request.body(Body::from(body.to_string())).unwrap();
+    let answer = answer(node.router(), request).await;
+    let body: Value = serde_json::from_slice(&answer.body).unwrap();
+    let coded = body["failed"].as_array().cloned().unwrap_or(vec![body]);
+    let code = |it: &Value| it["code"].as_str().unwrap().to_owned();
+    let mut codes = Vec::from_iter(coded.iter().map(code));
+    codes.sort();
+    (answer.status, codes)
+}
+
+#[tokio::test]
+async fn one_renewal_judges_each_lease_and_its_lock_alone() {
+    let [ann, bo] = rights::pair().await;
+    ann.app.require_tokens(Some(rights::tokens()));
+    bo.app.require_tokens(Some(rights::tokens()));
+    let (admin, plain) = (rights::with(&ann, "admin"), ConsistentOptions::default());
+    let mut locks = Vec::new();
+    for name in ["shop/a", "shop/b", "shop/c", "shop/d", "other"] {
+        locks.push(admin.lock(name, &LockOptions::default()).await.unwrap());
+    }
+    let [kept, deleted, made_again, revoked, _foreign] = &locks[..] else {
+        unreachable!()
+    };
+    for lock in [deleted, made_again] {
+        admin.delete_consistent(lock.key(), &plain).await.unwrap();
+    }
+    let again = admin.put_consistent(made_again.key(), "", &plain);
+    again.await.unwrap();
+    admin.revoke_lease(revoked.lease()).await.unwrap();
+
+    let item = |it: &Lock| json!({"id": it.lease(), "key": it.key(), "token": it.token()});
+    let all = json!({"leases": Vec::from_iter(locks.iter().map(item))});
+    for node in [&ann, &bo] {
+        let (status, codes) = renew(node, "shop", all.clone()).await;
+        let expected = ["lock_lost", "lock_lost", "role_too_low", "unknown_lease"];
+        assert_eq!((status, codes), (200, expected.map(String::from).into()));
+        let good = json!({"leases": [item(kept), {"id": kept.lease()}]});
+        assert_eq!(renew(node, "shop", good).await, (200, vec![]));
+    }
+
+    let one = json!({"id": kept.lease()});
+    for (leases, code) in [
+        (json!(7), "bad_request"),
+        (json!(vec![one; 10_001]), "bad_request"),
+        (json!([{"id": "no id"}]), "bad_parameter"),
+        (json!([{"id": kept.lease(), "key": "shop/a"}]), "bad_key"),
+    ] {
+        let refused = renew(&bo, "shop", json!({"leases": leases})).await;
+        assert_eq!(refused, (400, vec![code.into()]));
+    }
 }

@@ -54,10 +54,14 @@ function queues(kind, q) {
  * @param {string} holder The word for who is first.
  */
 function queue({name, holders, waiting, waiting_count}, holder) {
+  /** Any key under NAME/ stands in the queue. That of a client ends with its lease, or its negative. */
+  const isStray = (/** @type {LockPlace} */ it) => it.key.startsWith(`${name}/`) &&
+    !it.key.startsWith(`${name}/-`) && it.key.slice(name.length + 1).padStart(16, "0") !== it.lease;
+  const place = (/** @type {LockPlace} */ it) => holders.includes(it) ? holder : `waiter ${waiting.indexOf(it) + 1}`;
   /** @type {import("../lib/parts.js").Column<LockPlace>[]} */
   const columns = [
-    {title: "Place", cell: it => badge(holders.includes(it) ? holder : `waiter ${waiting.indexOf(it) + 1}`)},
-    {title: "Client", cell: it => summary(it) || "–"},
+    {title: "Place", cell: it => badge(isStray(it) ? "blocks" : place(it))},
+    {title: "Client", cell: it => isStray(it) ? `none: move the key ${visible(it.key)} elsewhere` : summary(it) || "–"},
     {title: "Fencing token", style: "number", cell: it => it.token},
     {title: "Since", style: "number minor", cell: it => time(it.since)},
     {title: "Lease", style: "mono minor", cell: it => h("a", {href: link("locks/leases", {id: it.lease})}, it.lease)},
