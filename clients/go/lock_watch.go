@@ -14,8 +14,9 @@ import (
 const (
 	// A lock joins the stream after this time, so a short lock costs no request.
 	watchAfter = 100 * time.Millisecond
-	// The shortest time between two streams for new locks.
-	watchInterval = 250 * time.Millisecond
+	// The shortest time between two streams for new locks, and more for each lock, because the node
+	// checks them all at each opening.
+	watchInterval, watchIntervalEach = 250 * time.Millisecond, time.Millisecond
 	// The limits of a node for one request.
 	watchedMax, watchBytesMax = 10_000, 8 << 20
 )
@@ -43,6 +44,12 @@ func (k *keeper) removeLock() {
 	} else if k.locks >= watchedMax {
 		notify(k.watch.joined)
 	}
+}
+
+func (w *lockWatch) interval() time.Duration {
+	w.keeper.client.life.mutex.Lock()
+	defer w.keeper.client.life.mutex.Unlock()
+	return watchInterval + time.Duration(w.keeper.locks)*watchIntervalEach
 }
 
 func (w *lockWatch) run(ctx context.Context) {
@@ -73,7 +80,7 @@ func (w *lockWatch) run(ctx context.Context) {
 				}
 			}
 		}
-		if pause = watchInterval - time.Since(opened); pause < watchAfter {
+		if pause = w.interval() - time.Since(opened); pause < watchAfter {
 			pause = watchAfter
 		}
 		if err != nil && ctx.Err() == nil {

@@ -281,6 +281,21 @@ def test_an_older_node_is_asked_once_for_the_new_routes_and_then_for_each_lease(
         lock.release()
 
 
+def test_a_node_at_its_limit_still_grants_and_an_older_one_still_renews(connect):
+    refusals = [problem(429, "too_many_requests")] * 2
+
+    def limited(method, path, body):
+        if path.startswith("/v1/leases:"):
+            return problem(429, "too_many_requests")
+        return refusals.pop() if refusals else as_node(method, path, body)
+
+    with Impostor(respond=limited) as node:
+        lock = connect(node.address).lock("a")
+        eventually("five renewals", lambda: lock.lost(0.01) or [it[0] for it in node.requests].count("PUT") >= 5)
+        assert lock.is_certain
+        lock.release()
+
+
 def test_a_release_is_repeated_and_finds_that_it_was_done(connect):
     answers = [problem(429, "too_many_requests"), problem(504, "outcome_unknown"), problem(404, "unknown_lease")]
     with Impostor(

@@ -163,7 +163,7 @@ class Keeper:
         except Closed:
             raise
         except Error as error:
-            if not is_older and self._older.note(address, error):
+            if not is_older and self._older.note(address, error, batch[0].ttl / SILENCE):
                 for lease in batch:
                     self._again(lease, this, now())
             else:
@@ -182,6 +182,7 @@ class Keeper:
         """Returns the code for each lease that was not renewed."""
         call = Call("POST", "/v1/leases:renew", max(lease.ttl for lease in batch), True, body_of(batch), JSON)
         answer = await (await self.exchange.open(call, address, self._scope)).json(Renewed)
+        self._older.newer.add(address)
         return {failure.id: failure.code for failure in answer.failed}
 
     async def _ask_older(self, lease: Kept, address: str) -> dict[str, str]:

@@ -209,5 +209,9 @@ class Kept:
         self._process.warn("%s is lost: %s", self.what, why)
 
 
+def is_limit(error: Error) -> bool:
+    return isinstance(error, Problem) and error.code in ("too_many_requests", "overloaded")
+
+
 def is_unknown(error: Error) -> bool:
     return isinstance(error, Problem) and error.code == "unknown_lease"

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from .errors import Closed, Error, Problem
 from .exchange import JSON, Body, Call, Exchange
-from .lease import GONE, Kept
+from .lease import GONE, Kept, is_limit
 from .nodes import pause
 from .process import Scope
 from .reading import read
@@ -45,16 +45,23 @@ class OlderNodes:
 
     def __init__(self) -> None:
         self._until: dict[str, float] = {}
+        # The addresses that have renewed several leases in one request.
+        self.newer: set[str] = set()
 
     def __contains__(self, address: str) -> bool:
         return now() < self._until.get(address, 0)
 
-    def note(self, address: str, error: Error) -> bool:
-        """Returns whether this error is the answer of such a node."""
-        is_older = isinstance(error, Problem) and error.code in ("unknown_path", "wrong_method")
-        if is_older:
+    def note(self, address: str, error: Error, doubt_s: float = 0) -> bool:
+        """Returns whether this error is the answer of such a node. After a limit, it counts as one for `doubt_s`."""
+        if isinstance(error, Problem) and error.code in ("unknown_path", "wrong_method"):
+            self.newer.discard(address)
             self._until[address] = now() + OLDER_S
-        return is_older
+        elif doubt_s and is_limit(error) and address not in self.newer:
+            # An older node keeps no room for these routes, so it applies its limits before it says 404.
+            self._until[address] = now() + doubt_s
+        else:
+            return False
+        return True
 
 
 class LockWatch:

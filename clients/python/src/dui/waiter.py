@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from .errors import Closed, Error, Problem, Timeout
 from .exchange import Body, Call
 from .keeper import Keeper
-from .lease import RENEWALS, Kept, is_unknown
+from .lease import RENEWALS, Kept, is_limit, is_unknown
 from .nodes import long_poll, pause, worth_another
 from .paths import duration, with_query
 from .process import Scope
@@ -74,7 +74,12 @@ class Waiter:
     async def take(self, path: str, value: bytes) -> tuple[HeldLock, Kept]:
         """Waits until this client has the lock or leads."""
         try:
-            await self._grant()
+            try:
+                await self._grant()
+            except Error as error:
+                # A wrong address must show at once, but a busy node is worth the wait.
+                if not (self._waits and is_limit(error)):
+                    raise
             return await self._wait(path, value)
         except BaseException as why:
             await self._give_up(why)
@@ -97,6 +102,8 @@ class Waiter:
                     self._is_queued, failures = True, 0
                     self._report_blockers(error)
                     if now() >= self._deadline:
+                        # An older node says so, but the caller gets this error after the place is gone.
+                        error.detail = error.detail.partition(": this client keeps its place")[0]
                         raise
                     continue
                 failures += 1
