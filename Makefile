@@ -18,8 +18,8 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := run
-.PHONY: run check test test-all release-check install fuzz fmt clippy deny heavy alone binary network health neighbours go python docker docs tools static image image-files deb tarball dist manifests stripped deploy-test docs-site pages \
-	mistakes loopback beside-heavy beside-stories copies copies-ui ui lint harness checker compat soak bench results
+.PHONY: run check test test-all release-check install fuzz fmt clippy deny heavy alone binary network health contract neighbours go python docker docs tools static image image-files deb tarball dist manifests stripped deploy-test docs-site pages \
+	mistakes loopback beside-heavy beside-stories copies copies-ui health-contract ui lint harness checker compat soak bench results
 
 FUZZ_SECONDS ?= 60
 # The processor of the static binary and of the packages: x86_64 or aarch64.
@@ -54,7 +54,7 @@ test:
 # Tests with real nodes mostly wait. So they run at the same time as the other builds,
 # which get only the processor time that the tests do not use.
 test-all: tools manifests fmt lint harness test
-	@$(AT_ONCE) heavy loopback health beside-heavy
+	@$(AT_ONCE) heavy loopback health-contract beside-heavy
 	@$(AT_ONCE) alone network copies-ui docker beside-stories
 	@$(IN_TURN) neighbours
 
@@ -69,6 +69,9 @@ beside-heavy:
 # `deny` comes first, so that `alone` gets the lock of cargo before the builds do.
 beside-stories:
 	@nice -n 19 $(IN_TURN) deny clippy mistakes docs
+
+health-contract:
+	@$(IN_TURN) health contract
 
 copies-ui:
 	@$(IN_TURN) copies ui
@@ -140,6 +143,10 @@ network: binary
 health: binary
 	@python3 -m tests.health.stories
 
+# The contract of locks and followers, against the command, an embedded node and each client.
+contract: binary
+	@python3 -m tests.contract.stories
+
 # Busy clients, which fill the machine.
 neighbours: binary
 	@python3 -m tests.neighbours.stories
@@ -178,8 +185,8 @@ results:
 # The Go client against real nodes. It has no dependencies, so nothing is fetched.
 go: binary
 	@cd clients/go; export GOPROXY=off GOFLAGS=-mod=mod; \
-	unformatted="$$(gofmt -l .)"; test -z "$$unformatted" || { echo "gofmt: $$unformatted"; exit 1; }; \
-	go vet ./...; go test -race -count=1 ./...
+	unformatted="$$(gofmt -l . ../../tests/contract/go)"; test -z "$$unformatted" || { echo "gofmt: $$unformatted"; exit 1; }; \
+	(cd ../../tests/contract/go; go vet); go vet ./...; go test -race -count=1 ./...
 
 # The Python client: its packages, then their types and their tests against real nodes.
 python: binary

@@ -30,8 +30,8 @@ RUNS = {
     "service": ([], r"the color is now red\ntoken \d+ paints: true\nthe primary is 10\.0\.0\.7:5432\n"),
     "two_nodes": ([], r"(?s).*bo left, 1 of 1 peers confirmed\n.*: bo left\n|bo is alive\nbo left\n"),
 }
-# A load test among the examples. It uses hidden items, which are not promised.
-NO_EXAMPLE = "played_workers"
+# Programs of tests among the examples. They need a test around them, or use hidden items, which are not promised.
+NO_EXAMPLE = ("played_workers", "player")
 
 
 def succeeds(show: verdict.Show, what: str, argv: Argv, pattern: str = "(?s).*", cwd: pathlib.Path = lab.REPO) -> bool:
@@ -71,7 +71,7 @@ def rust(show: verdict.Show, tree: pathlib.Path, out: pathlib.Path) -> dict[str,
     programs: dict[str, Argv] = {}
     rustc = ["rustc", "--edition=2024", "--cap-lints=allow", f"--out-dir={out}", *crates()]
     for file in sorted(tree.glob("crates/*/examples/*.rs")):
-        if file.stem != NO_EXAMPLE and succeeds(show, f"Rust: {file.stem} compiles", [*rustc, file]):
+        if file.stem not in NO_EXAMPLE and succeeds(show, f"Rust: {file.stem} compiles", [*rustc, file]):
             programs[file.stem] = [out / file.stem]
     return programs
 

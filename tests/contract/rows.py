@@ -1,0 +1,298 @@
+"""Rows: what a holder, a waiter and a follower do at each event. docs/clients.md has the same rows in words.
+
+A limit of time here stands between a promise and the nearest wrong behaviour, so that a busy machine still meets it.
+"""
+
+import contextlib
+import dataclasses
+import signal
+import threading
+import time
+from collections.abc import Callable, Mapping
+
+from tests.contract.scene import LONG_TTL, TTL, Part, state
+from tests.harness import joined
+
+# What takes milliseconds must not have waited for the first renewal of a long lease, at 15 s.
+AT_ONCE_S = 10
+# The promise is 6 s. A wait that does not notice the silence takes 29 s.
+MOVES_S = 10
+ONE_AT_A_TIME = threading.Lock()
+
+
+@dataclasses.dataclass(frozen=True)
+class Row:
+    event: str
+    play: Callable[[Part], None]
+    # Whether the row needs new players, because it must know which node they use.
+    is_fresh: bool
+    # Whether the players get only a node with a low `--requests-per-second`.
+    is_limited: bool
+    # Whether it leaves players that no other row can use.
+    spends: bool
+    needs_new_nodes: bool
+    # The kinds that cannot meet this event, and why.
+    but: Mapping[str, str]
+
+
+ROWS: list[Row] = []
+
+
+def row(event: str, fresh: bool = False, limited: bool = False, spends: bool = False, new: bool = False,
+        **but: str) -> Callable[[Callable[[Part], None]], None]:
+    return lambda play: ROWS.append(Row(event, play, fresh, limited, spends, new, but))
+
+
+def goes_on(it: Part, fault: Callable[[], object], lasts: Callable[[], object] = lambda: None) -> None:
+    """The holder keeps its lock, the waiter its place, and the follower misses nothing."""
+    held, (wanted, rival), prefix = it.holds(), it.waits(), it.follows()
+    place, _ = it.queue(wanted)["waiting"][0]["token"], it.rival(wanted)
+    it.together(fault)
+    for value in 1, 2:
+        it.put(f"{prefix}a", value)
+    it.together(lasts)
+    it.revoke(rival)
+    assert it.gets(wanted).rest == str(place)
+    it.shows(prefix, a=2)
+    states = [event.rest for event in it.seen("state", prefix)]
+    assert list(dict.fromkeys(states)) == [state(prefix, a=value) for value in range(3)], states
+    it.keeps(held)
+
+
+@row("its node is silent", fresh=True)
+def silent(it: Part) -> None:
+    held, prefix, (wanted, rival) = it.holds(), it.follows(), it.waits(LONG_TTL, verb="elect")
+    observes = it.kind not in ("command", "embedded")
+    if observes:
+        it.send("observe", wanted)
+        it.expect("leader", wanted)
+    it.together(lambda: it.scene.silence(it.scene.first))
+    began = time.time()
+    it.revoke(rival)
+    it.put(f"{prefix}a", 1)
+    events = [it.gets(wanted), it.shows(prefix, a=1)]
+    if observes:
+        events.append(it.expect("leader", wanted, lambda event: event.rest == events[0].rest))
+    assert all(event.at < began + MOVES_S for event in events), (began, events)
+    it.together(lambda: it.scene.outlast(TTL - min(int(time.time() - began), TTL - 2)))
+    it.keeps(held)
+
+
+@row("its key is deleted", new=True)
+def deleted(it: Part) -> None:
+    ends_at_once(it, lambda place: it.delete(place["key"]))
+
+
+@row("its lease is revoked", new=True)
+def revoked(it: Part) -> None:
+    ends_at_once(it, lambda place: it.revoke(place["lease"]))
+
+
+def ends_at_once(it: Part, end: Callable[[dict[str, str]], object]) -> None:
+    (wanted, _), other = it.waits(LONG_TTL), it.holds(LONG_TTL)
+    began = time.time()
+    held = it.holds(LONG_TTL, "elect")
+    end(it.queue(held)["holders"][0])
+    assert it.expect("lost", held, within=3 * AT_ONCE_S).at < began + AT_ONCE_S
+    it.expect("stop", held)
+    if it.kind != "embedded":
+        it.expect("log", "-", lambda event: held in event.rest)
+    while not it.seen("failed", wanted):
+        # In the moment between two requests of a waiter, a deletion only sends it to the end of the queue.
+        end(place := it.queue(wanted)["waiting"][0])
+        it.until("the wait fails", lambda place=place: it.seen("failed", wanted) or
+                 it.queue(wanted)["waiting"] not in ([], [place]), AT_ONCE_S)
+    it.keeps(other)
+
+
+@row("another key lies under `NAME/`", new=True)
+def blocked(it: Part) -> None:
+    it.put(key := f"{(name := it.name())}/last", "done")
+    it.send("lock", name, TTL)
+    it.expect("log", "-", lambda event: key in event.rest and "another name" in event.rest, AT_ONCE_S)
+    listed = it.scene.town.dui(it.scene.managers[0], "locks")
+    assert f"the key '{key}' blocks '{name}'" in listed and not it.seen("held", name), listed
+    it.delete(key)
+    it.gets(name)
+
+
+@row("a transaction changes several keys")
+def transaction(it: Part) -> None:
+    prefix = it.follows()
+    for value in range(1, 6):
+        puts = [{"op": "put", "key": f"{prefix}{key}", "value": str(value)} for key in ("password", "user")]
+        it.scene.ask("POST", "/v1/consistent:txn", {"success": [*puts, {"op": "delete", "key": f"{prefix}a"}]})
+    it.shows(prefix, password=5, user=5)
+    states = [event.rest for event in it.seen("state", prefix)]
+    assert states[1:] == [state(prefix, password=value, user=value) for value in range(1, 6)], states
+
+
+@row("the call is cancelled, or its deadline passes")
+def cancelled(it: Part) -> None:
+    (wanted, _), prefix = it.waits(LONG_TTL), it.follows()
+    it.send("cancel", wanted)
+    it.send("cancel", prefix)
+    began = time.time()
+    brief, _ = it.waits(LONG_TTL, 2)
+    assert it.expect("failed", wanted).rest.startswith("cancelled")
+    assert began + 2 <= it.expect("failed", brief).at < began + AT_ONCE_S
+    it.expect("ended", prefix)
+    for name in wanted, brief:
+        text = it.expect("failed", name).rest
+        assert "keeps its place" not in text and "client port" not in text, text
+        it.until("the place is given up", lambda name=name: not it.queue(name)["waiting"], AT_ONCE_S)
+
+
+@row("a forked child ends")
+def forked(it: Part) -> None:
+    held, (wanted, rival), prefix = it.holds(), it.waits(), it.follows()
+    it.send("fork", "-")
+    it.expect("forked", "-")
+    it.put(f"{prefix}a", 1)
+    it.shows(prefix, a=1)
+    it.revoke(rival)
+    it.gets(wanted)
+    it.keeps(held)
+
+
+@row("two programs hold an equal instance", new=True, command="`dui service run` starts the server itself")
+def equal_holds(it: Part) -> None:
+    # The clients begin at the same node. No other program reaches an embedded node.
+    for count in range(2 if it.kind == "embedded" else 1):
+        it.send("hold", "web")
+        it.until("it has an answer", lambda count=count: len(it.player.events.get("web", [])) > count)
+    assert not it.seen("failed", "web"), it.player.events["web"]
+    it.together(lambda: None)
+    listed = it.until("it is listed", lambda: it.scene.ask("GET", "/v1/services/web")["instances"])
+    assert len(listed) == len({each["node"] for each in listed}), listed
+
+
+@row("it is paused for longer than the ttl")
+def paused(it: Part) -> None:
+    held, (wanted, rival), prefix = it.holds(4), it.waits(4), it.follows()
+    place = it.queue(wanted)["waiting"][0]["token"]
+    with it.paused():
+        # The grant waits in the socket, and is void when the player reads it.
+        it.revoke(rival)
+        second = it.rival(wanted)
+        it.put(f"{prefix}a", 1)
+        it.until("both leases expire", lambda: not it.queue(held)["holders"] and not it.queue(wanted)["waiting"])
+        it.send("check", held)
+    assert it.expect("certain", held).rest == "no"
+    it.expect("lost", held)
+    it.shows(prefix, a=1)
+    it.until("it queues again", lambda: it.queue(wanted)["waiting"] or it.player.events.get(wanted))
+    assert not it.player.events.get(wanted), it.player.events[wanted]
+    it.revoke(second)
+    assert int(it.gets(wanted).rest) > place
+
+
+@row("no node answers")
+def cut_off(it: Part) -> None:
+    held, (wanted, rival), prefix = it.holds(verb="elect"), it.waits(), it.follows()
+    successor = it.rival(held, "elect")
+    asked = time.time()
+    brief, _ = it.waits(LONG_TTL, 8)
+    it.together(it.scene.cut_players_off)
+    it.put(f"{prefix}a", 1)
+    it.scene.ask("POST", f"/v1/elections/{held}/campaign?lease={successor}&wait=9s", "rival")
+    it.until("the successor leads", lambda: it.queue(held)["holders"][0]["lease"] == successor)
+    succeeded, stop, lost = time.time(), it.expect("stop", held), it.expect("lost", held)
+    # An embedded node counts as lost a tenth of the ttl early.
+    assert stop.at < lost.at - TTL / 8 and stop.at < succeeded - TTL / 4 and lost.at < succeeded + 1, (stop, lost)
+    assert it.expect("failed", brief).at < asked + 8 + 5
+    if it.kind != "command":
+        it.expect("behind", prefix)
+    it.until("the waiter's lease expires", lambda: not it.queue(wanted)["waiting"])
+    it.together(it.scene.heal)
+    it.revoke(rival)
+    it.gets(wanted)
+    it.shows(prefix, a=1)
+
+
+@row("its token is replaced", embedded="it has no token file")
+def replaced(it: Part) -> None:
+    held, (wanted, rival), prefix = it.holds(), it.waits(), it.follows()
+    old = it.scene.tokens[it.kind]
+    it.scene.new_token(it.kind)
+    it.scene.ask("DELETE", f"/v1/tokens/{old}")
+    it.together(lambda: it.scene.outlast(TTL))
+    it.put(f"{prefix}a", 1)
+    it.shows(prefix, a=1)
+    it.revoke(rival)
+    it.gets(wanted)
+    it.keeps(held)
+
+
+@row("its token is revoked", spends=True)
+def token_revoked(it: Part) -> None:
+    held, (wanted, _), prefix = it.holds(), it.waits(), it.follows()
+    it.scene.ask("DELETE", f"/v1/tokens/{it.scene.tokens[it.kind]}")
+    for name in wanted, prefix:
+        assert "token" in it.expect("failed", name).rest
+    assert it.expect("stop", held).at < it.expect("lost", held).at - TTL / 8
+
+
+@row("its node is killed or restarted", fresh=True)
+def killed(it: Part) -> None:
+    def roll() -> None:
+        it.scene.restart(it.scene.first)
+        for host in it.scene.managers:
+            it.scene.end(host, signal.SIGTERM)
+            it.scene.restart(host)
+
+    goes_on(it, lambda: it.scene.end(it.scene.first, signal.SIGKILL), roll)
+
+
+@row("the cluster's leader changes")
+def new_leader(it: Part) -> None:
+    goes_on(it, lambda: it.scene.end(it.scene.leader(), signal.SIGKILL), lambda: it.scene.outlast(TTL))
+
+
+@row("its client is closed", spends=True)
+def closed(it: Part) -> None:
+    held, (wanted, _), prefix = it.holds(LONG_TTL), it.waits(LONG_TTL), it.follows()
+    it.send("close", "-")
+    it.until("all is released", lambda: not it.queue(held)["holders"] and not it.queue(wanted)["waiting"], AT_ONCE_S)
+    if it.kind in ("rust", "embedded"):
+        assert it.player.process.wait(joined.PATIENCE) == 0
+    else:
+        it.expect("lost", held)
+        it.expect("failed", wanted)
+        it.expect("ended", prefix)
+        assert not it.seen("failed", prefix), it.player.events[prefix]
+
+
+@row("it takes thousands of locks", spends=True)
+def many(it: Part) -> None:
+    leads, count = it.holds(verb="elect"), 10 if it.kind == "command" else it.scene.many
+    # All at once would measure the machine.
+    with ONE_AT_A_TIME if count > 1_000 else contextlib.nullcontext():
+        it.send("many", prefix := f"{it.name()}.", count, TTL)
+        it.expect("held", prefix, within=300)
+        it.scene.outlast(TTL)
+        assert it.scene.ask("GET", f"/v1/consistent:count?prefix={prefix}")["count"] == count
+        assert [name for name in list(it.player.events) if name.startswith(prefix)] == [prefix]
+        it.keeps(leads)
+        it.player.kill()
+
+
+@row("it releases: twice, with a cancelled context, or at a limit", limited=True, spends=True)
+def released(it: Part) -> None:
+    names = [it.holds(LONG_TTL) for _ in range(5)]
+    token = (it.scene.stage.dir / f"{it.kind}.token").read_text()
+    with it.scene.laptop.entered(), contextlib.closing(it.scene.connection(it.scene.limited)) as connection:
+
+        def is_refused() -> bool:
+            connection.request("GET", "/v1/self", headers={"Authorization": f"Bearer {token}"})
+            with connection.getresponse() as answer:
+                return bool(answer.read()) and answer.status == 429
+
+        assert any(is_refused() for _ in range(1_000))
+    for name in names:
+        it.send("release", name)
+    for name in names:
+        assert it.expect("released failed", name).kind == "released", it.player.events[name]
+        assert not it.queue(name)["holders"]
+        it.expect("stop", name)
+        it.expect("lost", name)
