@@ -4,6 +4,7 @@
 
 mod checks;
 mod definitions;
+mod holds;
 mod own;
 mod saved;
 
@@ -234,11 +235,8 @@ impl Owner {
                 let why = "only the node's settings file can have a check with a command: use http, tcp, grpc or ttl";
                 return Err(Invalid(why.into()).into());
             }
-            let is_equal_hold = |slot| {
-                let earlier: &Registered = &self.own[&slot].registered;
-                [origin, earlier.origin] == [Origin::Holder; 2] && *earlier.definition == definition
-            };
-            let replaced = taken.filter(|slot| !is_equal_hold(*slot));
+            let joins = |slot| origin == Origin::Holder && self.is_shared(slot, &definition);
+            let replaced = taken.filter(|slot| !joins(*slot));
             replaced.map_or(Ok(()), |slot| self.check_free(slot))?;
         }
         let slot = taken.or_else(|| self.free_slot()).ok_or(Refused::Full)?;
@@ -259,23 +257,6 @@ impl Owner {
         self.check_free(slot)?;
         self.end(slot, "a client has deregistered it")
             .ok_or(Refused::Unknown)
-    }
-
-    /// Refuses an id that is held or configured, whatever its definition.
-    #[doc(hidden)]
-    pub fn check_untaken(&self, id: &str) -> Result<(), Refused> {
-        self.slots.get(id).map_or(Ok(()), |it| self.check_free(*it))
-    }
-
-    /// Removes an instance whose last holder has let go, unless it was registered again.
-    pub fn release(&mut self, id: &str, serial: Serial) {
-        if self.get(id).is_some_and(|it| it.serial == serial) {
-            let slot = self.slots[id];
-            self.edit(slot, |own| own.holders = own.holders.saturating_sub(1));
-            if self.own[&slot].holders == 0 {
-                self.end(slot, "its holder has let go");
-            }
-        }
     }
 
     /// Makes these the instances of the configuration. Returns the id of each refused one, and why.
@@ -535,6 +516,7 @@ impl Owner {
             },
             checks,
             holders: 0,
+            is_alone: false,
             times: (
                 earlier.as_ref().map_or(self.latest_ms, |own| own.times.0),
                 self.latest_ms,

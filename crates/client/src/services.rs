@@ -108,7 +108,7 @@ impl Client {
         self.held(registering(HOLD, registration)).await
     }
 
-    /// As [`Client::hold`], but it joins no equal hold.
+    /// As [`Client::hold`], but it shares the instance with no equal hold.
     #[doc(hidden)]
     pub async fn hold_alone(&self, registration: &Registration) -> Result<HeldInstance, Error> {
         let call = registering(HOLD, registration).with(IF_NONE_MATCH, "*");

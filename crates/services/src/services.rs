@@ -164,7 +164,7 @@ impl Services {
         self.hold_as(definition, false).await
     }
 
-    /// With `is_alone`, it does not join an equal hold.
+    /// With `is_alone`, it shares the instance with no equal hold.
     #[doc(hidden)]
     pub async fn hold_as(&self, definition: Definition, is_alone: bool) -> Result<Held, Error> {
         let id = definition.id();
@@ -231,11 +231,9 @@ impl Services {
     fn add(&self, definition: Definition, origin: Origin, is_alone: bool) -> Result<Serial, Error> {
         definition.validate().map_err(Refused::from)?;
         checks::allow(&self.state, &definition)?;
-        self.change(|owner, now| {
-            if is_alone {
-                owner.check_untaken(&definition.id())?;
-            }
-            owner.register(now, definition, origin)
+        self.change(|owner, now| match is_alone {
+            true => owner.hold_alone(now, definition),
+            false => owner.register(now, definition, origin),
         })
     }
 

@@ -61,7 +61,7 @@ pub(crate) async fn register(
 /// Register an instance for as long as the response stays open.
 ///
 /// If the node stops, the response ends. Hold the instance again within 5 s of the node's start.
-/// Equal registrations share the instance. With `If-None-Match: *`, the request joins no other.
+/// Equal registrations share the instance, unless one of them has the header `If-None-Match: *`.
 #[utoipa::path(
     post, path = "/v1/services:hold", operation_id = "holdInstance", tag = "services",
     request_body = Registration,

@@ -52,6 +52,8 @@ pub(super) struct Own {
     pub(super) maintenance: Option<String>,
     /// How many hold it, such as the workers of one server.
     pub(super) holders: usize,
+    /// Whether its holder lets no other join.
+    pub(super) is_alone: bool,
     /// Until when the holder may return. `None` if it is there, or if there is none.
     pub(super) vacant_until: Option<Mono>,
     pub(super) times: Times,

@@ -131,6 +131,24 @@ fn equal_holds_share_an_instance_until_the_last_one_lets_go() {
 }
 
 #[test]
+fn a_holder_that_is_alone_joins_no_other_and_lets_none_join() {
+    let mut site = Site::of(&["ann"]);
+    let web = json!({"name": "web"});
+    let alone = |site: &mut Site| {
+        let definition = serde_json::from_value(web.clone()).unwrap();
+        site.agents[0]
+            .owner
+            .hold_alone(Default::default(), definition)
+    };
+    let shared = site.register_as(0, web.clone(), Origin::Holder).unwrap();
+    assert_eq!(alone(&mut site), Err(Refused::Held));
+    site.agents[0].owner.release("web-0", shared);
+    alone(&mut site).unwrap();
+    let joining = site.register_as(0, web, Origin::Holder);
+    assert_eq!(joining, Err(Refused::Held));
+}
+
+#[test]
 fn a_full_node_refuses_more_and_keeps_what_it_has() {
     let mut site = Site::of(&["ann", "bo"]);
     let checked =
