@@ -3,10 +3,10 @@
 //! A lock ends with its key, and anybody who may write that key can delete it while the lease lives
 //! on. So a renewal names the key, and the leader looks for it. A watch brings the same news at once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use dui_kv::{AuthError, FilterType, Keys, LeaseIds, Store, WatchCreateRequest};
-use futures_util::future::{BoxFuture, try_join};
+use dui_kv::{AuthError, Change, FilterType, Keys, LeaseIds, Store, WatchCreateRequest};
+use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use prost::Message;
 
@@ -23,6 +23,8 @@ const CALL_MAX: usize = 256;
 const CALLS_AT_ONCE: usize = 8;
 /// Stands for the time to live of a lease whose lock has lost its key.
 const KEY_DELETED: i64 = -1;
+/// The same for a lease that the caller may not renew.
+const FORBIDDEN: i64 = -2;
 
 /// A lease, and the lock that a program holds on it.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -114,7 +116,8 @@ impl Service {
         Ok(outcomes.into_iter().reduce(joined).unwrap_or_default())
     }
 
-    /// One forbidden lease fails a whole call. Halving finds it, so that the others are renewed.
+    /// At an older leader, one forbidden lease fails a whole call. Halving finds it, so that the
+    /// others are renewed.
     fn renew_permitted<'a>(&'a self, some: &'a [Holding]) -> BoxFuture<'a, Result<Outcome, Error>> {
         Box::pin(async move {
             let renewal = CheckedRenewal {
@@ -129,8 +132,8 @@ impl Service {
                 }
                 (Err(Error::Denied(AuthError::Forbidden)), _) => {
                     let (front, back) = some.split_at(some.len() / 2);
-                    let halves = try_join(self.renew_permitted(front), self.renew_permitted(back));
-                    halves.await.map(|(front, back)| joined(front, back))
+                    let front = self.renew_permitted(front).await?;
+                    Ok(joined(front, self.renew_permitted(back).await?))
                 }
                 (Err(error), _) => Err(error),
             }
@@ -142,6 +145,7 @@ fn outcome(holdings: &[Holding], renewed: Renewed) -> Outcome {
     let failure = |(holding, ttl): (&Holding, i64)| match ttl {
         0 => Some((holding.lease, Failure::LeaseEnded)),
         KEY_DELETED => Some((holding.lease, Failure::KeyDeleted)),
+        FORBIDDEN => Some((holding.lease, Failure::Forbidden)),
         _ => None,
     };
     let failed = holdings.iter().zip(renewed.ttls).filter_map(failure);
@@ -181,16 +185,33 @@ impl Call for CheckedRenewal {
         if holdings.len() > CALL_MAX || !holdings.is_empty() && !are_alike {
             return Err(malformed());
         }
-        let mut renewed = LeaseIds { ids }.run(service).await?;
-        if !holdings.is_empty() {
-            // The renewal has been applied, so this copy has all that was written before the call.
-            let store = service.copy()?;
-            for (ttl, holding) in renewed.ttls.iter_mut().zip(&holdings) {
-                if *ttl > 0 && holding.is_deleted(&store) {
-                    *ttl = KEY_DELETED;
-                }
-            }
+        if holdings.is_empty() {
+            return LeaseIds { ids }.run(service).await;
         }
+        let (budget, caller) = (&service.node().budget, service.caller());
+        budget.pace_renewals(Some(&caller), ids.len()).await;
+        let ids = permitted(service, ids)?;
+        let mut renewed = LeaseIds { ids: ids.clone() }.run(service).await?;
+        let ttls: BTreeMap<_, _> = ids.into_iter().zip(renewed.ttls).collect();
+        // The renewal has been applied, so this copy has all that was written before the call.
+        let store = service.copy()?;
+        let judged = holdings.iter().map(|it| match ttls.get(&it.lease) {
+            None => FORBIDDEN,
+            Some(1..) if it.is_deleted(&store) => KEY_DELETED,
+            Some(ttl) => *ttl,
+        });
+        renewed.ttls = judged.collect();
         Ok(renewed)
     }
+}
+
+/// Those leases that the caller may renew, each once.
+fn permitted(service: &Service, ids: Vec<i64>) -> Result<Vec<i64>, Error> {
+    let store = service.copy()?;
+    let rights = service.permit(&store, |_| true)?.rights;
+    let renewal = |id: &i64| Change::KeepAlive(LeaseIds { ids: vec![*id] });
+    let ids = BTreeSet::from_iter(ids).into_iter();
+    Ok(ids
+        .filter(|id| store.permits(&rights, &renewal(id)))
+        .collect())
 }
