@@ -64,14 +64,14 @@ func (c *Client) grantKept(ctx context.Context, ttl time.Duration) (*kept, error
 }
 
 // Ending returns a channel that is closed when only a third of the time to live is still certain,
-// and together with Lost; see Lock.Ending.
+// with Lost, and by Release; see Lock.Ending.
 func (l *KeptLease) Ending() <-chan struct{} { return l.kept.Ending() }
 
 // Lost returns a channel that is closed when the lease may have ended: another client has
-// revoked it, no renewal has succeeded in time, or this program has released it.
+// revoked it, no renewal has succeeded in time, or the client was closed.
 func (l *KeptLease) Lost() <-chan struct{} { return l.kept.Lost() }
 
-// Err returns nil until Lost is closed, and then the reason; see Lock.Err.
+// Err returns nil until the lease is lost or released, and then the reason; see Lock.Err.
 func (l *KeptLease) Err() error { return l.kept.Err() }
 
 // Release revokes the lease, which deletes its entries. If the lease had already ended, the

@@ -53,8 +53,9 @@ type kept struct {
 	// Why the lease is no longer kept. Nil until then.
 	err error
 	// Whether the lease was no longer certain when err was set.
-	wasLapsed  bool
-	isReleased bool
+	wasLapsed bool
+	// The latest revocation, if any.
+	revocation *revocation
 }
 
 // wireLease is an item of the requests leases:renew and leases:watch.
@@ -178,11 +179,11 @@ func (l *kept) lose(why error) {
 	if l.err == nil && l.title != "" {
 		go l.client.log.warn(why, "%s is lost", l.title)
 	}
-	l.end(why)
+	l.end(why, true)
 }
 
-// end gives both signals, and stops the renewals.
-func (l *kept) end(why error) {
+// end stops the renewals, and gives the signals.
+func (l *kept) end(why error, isLost bool) {
 	if l.err != nil {
 		return
 	}
@@ -191,6 +192,8 @@ func (l *kept) end(why error) {
 		l.isEnding = true
 		close(l.ending)
 	}
-	close(l.lost)
+	if isLost {
+		close(l.lost)
+	}
 	l.keeper.remove(l)
 }

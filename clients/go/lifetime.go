@@ -62,7 +62,7 @@ func (c *Client) Close() error {
 	var begun []*revocation
 	for _, keeper := range life.keepers {
 		for _, lease := range keeper.leases {
-			begun = append(begun, lease.beginRelease())
+			begun = append(begun, lease.beginRelease(true))
 		}
 	}
 	for life.revoking > 0 {

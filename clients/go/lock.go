@@ -42,25 +42,25 @@ type Lock struct {
 }
 
 // Ending returns a channel that is closed when the work under the lock must stop: renewals fail,
-// and only a third of the time to live is still certain. It is also closed together with Lost. It
-// stays closed if a later renewal succeeds, so release the lock and take it again.
+// and only a third of the time to live is still certain. It is also closed with Lost, and by
+// Release. It stays closed if a later renewal succeeds, so release the lock and take it again.
 func (l *Lock) Ending() <-chan struct{} { return l.kept.Ending() }
 
 // Lost returns a channel that is closed when another client may have the lock: no renewal has
-// succeeded in time, the lease was revoked, the key was deleted, or this program has released the
-// lock. Err says which.
+// succeeded in time, the lease was revoked, the key was deleted, or the client was closed. Err
+// says which. Release closes only Ending.
 //
 // Ending, Lost and Err read the clock, so a process that was paused learns of the loss with its
 // next call. On Linux, the time for which the machine has slept counts, too.
 func (l *Lock) Lost() <-chan struct{} { return l.kept.Lost() }
 
-// Err returns nil until Lost is closed, and then the reason: ErrReleased, an error with the code
+// Err returns nil until the lock is lost or released. Then it is ErrReleased, an error with the code
 // CodeLockLost or CodeUnknownLease, or one that wraps the error of the last renewal, if any.
 func (l *Lock) Err() error { return l.kept.Err() }
 
-// Release releases the lock, and returns when the next client can have it. It first closes Ending
-// and Lost. If the lease had already ended, the error has the code CodeUnknownLease. A second
-// Release does nothing, and returns nil.
+// Release releases the lock, and returns when the next client can have it. It first closes Ending.
+// If the lease had already ended, the error has the code CodeUnknownLease. A second Release waits
+// for the first one, or tries again if that has failed.
 //
 // Release also works if the context has ended, so it can be deferred. After errors that may pass,
 // it tries again while the lease is certain: for at least 2 s, and at most for the client's timeout

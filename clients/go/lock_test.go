@@ -188,7 +188,33 @@ func TestAReleaseWorksWithACancelledContextAndTwice(t *testing.T) {
 	_, client := startLed(t, "ann")
 	lock := must(client.Lock(soon(t), "a", long))
 	prints(t, "<nil> <nil> []", lock.Release(cancelled()), lock.Release(soon(t)), must(client.Leases(soon(t))))
-	prints(t, "true true true", isClosed(lock.Ending()), isClosed(lock.Lost()), lock.Err() == ErrReleased)
+	prints(t, "true false true", isClosed(lock.Ending()), isClosed(lock.Lost()), lock.Err() == ErrReleased)
+}
+
+func TestASecondReleaseRepeatsAFailedOneAndWaitsForOneUnderWay(t *testing.T) {
+	nodes, direct := startLed(t, "ann")
+	var tries atomic.Int64
+	arrived, pass := make(chan struct{}), make(chan struct{})
+	client, _ := warnings(clientAt(t, front(t, nodes[0], func(w http.ResponseWriter, r *http.Request, node http.Handler) {
+		if r.Method == http.MethodDelete {
+			if tries.Add(1) == 1 {
+				refuse(w, 403, CodeRoleTooLow)
+				return
+			}
+			close(arrived)
+			<-pass
+		}
+		node.ServeHTTP(w, r)
+	})))
+	lock := must(client.Lock(soon(t), "a", long))
+	prints(t, "role_too_low", CodeOf(lock.Release(soon(t))))
+	go lock.Release(soon(t))
+	receive(t, "the second revocation", arrived)
+	brief, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
+	defer cancel()
+	prints(t, "true", kindOf(lock.Release(brief)) == Timeout)
+	close(pass)
+	prints(t, "<nil> []", lock.Release(soon(t)), must(direct.Leases(soon(t))))
 }
 
 func TestAReleaseIsRepeatedAndALostAnswerIsNoFailure(t *testing.T) {

@@ -14,14 +14,15 @@ import (
 const (
 	// A release tries for as long as the lease is certain, but at least for this time.
 	releaseMin = 2 * time.Second
-	// A client that has other nodes leaves a silent one after this time.
+	// A client that has other nodes leaves a silent one after this time, or after half of its own.
 	releaseAttemptMax = 3 * time.Second
 )
 
 type revocation struct {
 	done chan struct{}
 	// Written once, with the mutex of the lifetime, before done is closed.
-	err error
+	err    error
+	isDone bool
 }
 
 // hasFailed returns whether the lease may still exist.
@@ -29,7 +30,7 @@ func (r *revocation) hasFailed() bool { return r.err != nil && CodeOf(r.err) != 
 
 // release waits for the revocation, until the deadline of the context if that is still to come.
 func (l *kept) release(ctx context.Context) error {
-	begun := l.abandon()
+	begun, isOwn := l.abandon()
 	if begun == nil {
 		return nil
 	}
@@ -41,31 +42,38 @@ func (l *kept) release(ctx context.Context) error {
 	}
 	select {
 	case <-begun.done:
+		if !isOwn && !begun.hasFailed() {
+			return nil
+		}
 		return begun.err
 	case <-late:
 		return interrupted(Timeout, l.client.Address(), context.DeadlineExceeded)
 	}
 }
 
-// abandon begins the release. It returns nil if there is nothing to do.
-func (l *kept) abandon() *revocation {
+// abandon begins the release, or returns the one that is under way. It returns nil if there is
+// nothing to do.
+func (l *kept) abandon() (it *revocation, isOwn bool) {
 	life := l.client.life
 	life.mutex.Lock()
 	defer life.mutex.Unlock()
+	switch last := l.revocation; {
+	case last != nil && !last.isDone:
+		return last, false
 	// Close has released all leases but the lost ones, and those expire.
-	if l.isReleased || life.isClosed {
-		return nil
+	case last != nil && !last.hasFailed() || life.isClosed:
+		return nil, false
 	}
-	return l.beginRelease()
+	// Programs treat Lost as a fault, so their own release must not look like one.
+	return l.beginRelease(false), true
 }
 
 // beginRelease gives the signals first, because the next holder can begin as soon as a node has
 // the request. The caller holds the mutex.
-func (l *kept) beginRelease() *revocation {
+func (l *kept) beginRelease(isLost bool) *revocation {
 	c, now := l.client, clock()
 	l.signal(now)
-	l.end(ErrReleased)
-	l.isReleased = true
+	l.end(ErrReleased, isLost)
 	limit := l.ends.sub(now)
 	if limit > c.timeout+margin {
 		limit = c.timeout + margin
@@ -78,12 +86,13 @@ func (l *kept) beginRelease() *revocation {
 		title = "a place in a queue"
 	}
 	begun := &revocation{done: make(chan struct{})}
+	l.revocation = begun
 	c.life.revoking++
 	go func() {
 		defer close(begun.done)
 		err := c.revoke(l.ID, limit)
 		c.life.mutex.Lock()
-		begun.err = err
+		begun.err, begun.isDone = err, true
 		c.life.revoking--
 		c.life.revoked.Broadcast()
 		c.life.mutex.Unlock()
@@ -103,8 +112,10 @@ func (c *Client) revoke(lease string, limit time.Duration) error {
 	}
 	defer c.life.revocations.giveBack()
 	count := len(c.nodes.bases)
-	if count > 1 && limit > releaseAttemptMax {
-		limit = releaseAttemptMax
+	if count > 1 {
+		if limit /= 2; limit > releaseAttemptMax {
+			limit = releaseAttemptMax
+		}
 	}
 	request := call{method: http.MethodDelete, path: "/v1/leases/" + escape(lease)}
 	var worst error

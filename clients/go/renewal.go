@@ -5,6 +5,7 @@ package dui
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"sync"
@@ -73,7 +74,7 @@ func (f leaseFailure) problem() *Problem {
 	case CodeUnknownLease:
 		return &Problem{Status: http.StatusNotFound, Code: f.Code, Detail: "the lease has expired, or was revoked"}
 	case CodeLockLost:
-		return &Problem{Status: http.StatusPreconditionFailed, Code: f.Code, Detail: "the key of the lock was deleted"}
+		return &Problem{Status: http.StatusPreconditionFailed, Code: f.Code, Detail: "the key of the lock was deleted, or its lease has ended"}
 	}
 	return &Problem{Status: http.StatusForbidden, Code: f.Code, Detail: fmt.Sprintf("the node refuses to renew the lease (%s)", f.Code)}
 }
@@ -85,8 +86,15 @@ func isBusy(err error) bool {
 	return CodeOf(err) == CodeOverloaded || CodeOf(err) == CodeTooManyRequests
 }
 
-// isOldNode returns whether the node lacks the route.
+// isOldNode returns whether the node lacks the route, or a proxy in front of it.
 func isOldNode(err error) bool {
+	var foreign *Error
+	if errors.As(err, &foreign) && foreign.Kind == NotUnderstood {
+		switch foreign.Why {
+		case "status 403", "status 404", "status 405", "status 501":
+			return true
+		}
+	}
 	return CodeOf(err) == CodeUnknownPath || CodeOf(err) == CodeWrongMethod
 }
 

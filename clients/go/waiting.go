@@ -68,7 +68,7 @@ func (w *waiter) take(ctx context.Context) (*Lock, error) {
 		}
 		// Nobody has decided to end this wait if its lease has merely expired in an outage.
 		hasExpired := !w.isTry && CodeOf(err) == CodeUnknownLease && lease.isLapsed()
-		begun := lease.abandon()
+		begun, _ := lease.abandon()
 		if !hasExpired {
 			awaitAbandoned(ctx, begun)
 			return nil, err

@@ -193,7 +193,7 @@ def cut_off(it: Part) -> None:
     successor = it.rival(held, "elect")
     asked = time.time()
     brief, _ = it.waits(LONG_TTL, 8)
-    it.together(it.scene.cut_players_off)
+    cut = it.together(it.scene.cut_players_off)
     it.put(f"{prefix}a", 1)
     it.scene.ask("POST", f"/v1/elections/{held}/campaign?lease={successor}&wait=9s", "rival")
     it.until("the successor leads", lambda: it.queue(held)["holders"][0]["lease"] == successor)
@@ -202,7 +202,8 @@ def cut_off(it: Part) -> None:
     assert stop.at < lost.at - TTL / 8 and stop.at < succeeded - TTL / 4 and lost.at < succeeded + 1, (stop, lost)
     assert it.expect("failed", brief).at < asked + 8 + 5
     if it.kind != "command":
-        it.expect("behind", prefix)
+        # One pass over three silent nodes ends after 21 s, and four after 66 s.
+        assert it.expect("behind", prefix).at < cut + 45
     it.until("the waiter's lease expires", lambda: not it.queue(wanted)["waiting"])
     it.together(it.scene.heal)
     it.revoke(rival)
@@ -295,4 +296,5 @@ def released(it: Part) -> None:
         assert it.expect("released failed", name).kind == "released", it.player.events[name]
         assert not it.queue(name)["holders"]
         it.expect("stop", name)
-        it.expect("lost", name)
+        # Released programs in Go treat `Lost` as a fault.
+        assert not it.seen("lost", name) if it.kind == "go" else it.expect("lost", name)

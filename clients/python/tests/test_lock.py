@@ -238,7 +238,10 @@ def test_a_holder_learns_that_its_key_is_deleted_long_before_a_renewal(start_led
     assert not lock.ending(0) and not lock.lost(0.01) and not lock.is_ending
     client.delete_consistent(lock.key)
     assert lock.lost(20) and lock.is_ending and not lock.is_certain
-    eventually("a warning", lambda: warnings(caplog) == ["the lock 'jobs/a' is lost: its key was deleted"])
+    eventually(
+        "a warning",
+        lambda: warnings(caplog) == ["the lock 'jobs/a' is lost: its key was deleted, or its lease has ended"],
+    )
     lock.release()
     lock.release()
     assert client.leases() == []
@@ -303,6 +306,61 @@ def test_a_release_is_repeated_and_finds_that_it_was_done(connect):
     ) as node:
         connect(node.address).lock("a").release()
         assert not answers
+
+
+def test_a_second_release_repeats_a_failed_one(connect):
+    answers = [problem(403, "role_too_low"), (200, {})]
+    with Impostor(
+        respond=lambda method, *rest: answers.pop(0) if method == "DELETE" else as_node(method, *rest)
+    ) as node:
+        lock = connect(node.address).lock("a")
+        with pytest.raises(dui.Problem):
+            lock.release()
+        lock.release()
+        lock.release()
+        assert not answers
+
+
+def test_a_release_waits_for_the_thread_that_closes_the_client():
+    arrived, answered = threading.Event(), threading.Event()
+
+    def slow(method, *rest):
+        if method == "DELETE":
+            arrived.set()
+            threading.Event().wait(0.3)
+            answered.set()
+        return as_node(method, *rest)
+
+    with Impostor(respond=slow) as node, dui.Client(node.address) as client:
+        with client.lock("a"):
+            threading.Thread(target=client.close, daemon=True).start()
+            assert arrived.wait(20)
+        assert answered.is_set()
+
+
+def test_a_slow_log_handler_delays_no_renewal(caplog):
+    leases, over = iter("12"), threading.Event()
+
+    def renews_only_the_second(method, path, body):
+        status, answer = as_node(method, path, body)
+        lease = next(leases) if path.startswith("/v1/leases?") else "2"
+        return status, {**answer, "id": lease, "failed": [{"id": "1", "code": "role_too_low"}]} if status == 200 else {}
+
+    def renewals():
+        return [it[1] for it in node.requests].count("/v1/leases:renew")
+
+    caplog.handler.addFilter(slow := lambda _: over.wait(60))
+    with Impostor(respond=renews_only_the_second) as node, dui.Client(node.address) as client:
+        try:
+            first, second = client.keep_lease(2), client.keep_lease(2)
+            # Not `is_ending`, which would give the signal itself, before the keeper does.
+            eventually("it ends", lambda: first._kept.ending.is_set)
+            before = renewals()
+            eventually("more renewals", lambda: renewals() > before + 3)
+            assert second.is_certain
+        finally:
+            over.set()
+            caplog.handler.removeFilter(slow)
 
 
 def test_a_key_that_blocks_a_wait_is_reported_once(connect, caplog):

@@ -28,7 +28,7 @@ use crate::error::{Error, not_understood, of_consul};
 use crate::keepers::Keepers;
 use crate::path::{percent_encode, query};
 use crate::request_id::{REQUEST_ID, RequestIds};
-use crate::retry::Nodes;
+use crate::retry::{Nodes, ROUNDS};
 use crate::token::Token;
 use crate::watch::{Watch, WatchFilter};
 use crate::{
@@ -67,6 +67,8 @@ pub struct Client {
     pub(crate) reach: Reach,
     pub(crate) nodes: Arc<Nodes>,
     pub(crate) timeout: Duration,
+    /// How many times it asks each node for a stream.
+    pub(crate) stream_rounds: usize,
     pub(crate) request_ids: Arc<RequestIds>,
     /// `Bearer TOKEN`, if there is a token. The value is marked as sensitive, so
     /// debug output does not show it.
@@ -119,6 +121,7 @@ impl Client {
             reach,
             nodes: Arc::new(nodes),
             timeout: TIMEOUT,
+            stream_rounds: ROUNDS,
             request_ids: Arc::default(),
             token: Token::default(),
             keepers: Arc::default(),
@@ -491,6 +494,7 @@ impl Client {
         timeout: Duration,
     ) -> Result<(Response<Incoming>, String), Error> {
         let mut tries = self.nodes.tries();
+        tries.rounds = self.stream_rounds;
         loop {
             let (address, token) = (self.nodes.current().to_owned(), self.token.header());
             match within(timeout, &address, self.send(call, &address)).await {

@@ -97,8 +97,11 @@ impl Client {
     /// The first list has the present entries, and can be empty. Each later one has the changes of one
     /// revision, or all differences after a compaction or a restore.
     pub fn follow_revisions(&self, prefix: &str) -> RevisionsFollow {
+        // Its caller goes on after an error, and wants to know soon that it is behind.
+        let mut client = self.clone();
+        client.stream_rounds = 1;
         RevisionsFollow {
-            follow: self.follow_consistent(prefix),
+            follow: client.follow_consistent(prefix),
             updates: Vec::new(),
         }
     }

@@ -24,7 +24,7 @@ use crate::retry;
 
 /// Even a lease that may have expired gets this time. It is also the limit of all last attempts.
 const TIME_MIN: Duration = Duration::from_secs(2);
-/// After this time, a client with several addresses leaves a silent node.
+/// After this time, or half of its own, a client with several addresses leaves a silent node.
 const ATTEMPT_MAX: Duration = Duration::from_secs(3);
 /// How many last attempts are under way at a time.
 const AT_ONCE: usize = 64;
@@ -60,7 +60,7 @@ async fn revoke(client: &Client, id: &str, time: Duration) -> Result<(), Error> 
     let call = Call::new(Method::DELETE, path_of(id)).with(REQUEST_ID, request.to_string());
     let attempt_max = match client.nodes.count() {
         1 => time,
-        _ => ATTEMPT_MAX,
+        _ => ATTEMPT_MAX.min(time / 2),
     };
     let mut last = None;
     let attempts = async {

@@ -28,7 +28,7 @@ use crate::error::{Error, UNAVAILABLE};
 use crate::problem::Code;
 
 /// How many times the client tries each node before it returns an error.
-const ROUNDS: usize = 4;
+pub(crate) const ROUNDS: usize = 4;
 
 /// The time to wait after all nodes have been tried once. Each later wait is twice as long.
 const WAIT: Duration = Duration::from_millis(50);
@@ -134,6 +134,7 @@ impl Nodes {
         Tries {
             nodes: self,
             failed: 0,
+            rounds: ROUNDS,
             unknown: None,
             round: VecDeque::new(),
             began: clock::now(),
@@ -150,6 +151,8 @@ impl Nodes {
 pub(crate) struct Tries<'a> {
     nodes: &'a Nodes,
     failed: usize,
+    /// How many times it tries each node.
+    pub(crate) rounds: usize,
     /// The error of an earlier attempt with an unknown outcome. It is possible that a node executed
     /// that attempt.
     unknown: Option<Error>,
@@ -181,7 +184,7 @@ impl Tries<'_> {
         let rounds = self.failed / nodes;
         if self.failed.is_multiple_of(nodes) {
             let is_leaderless = self.round.iter().any(|it| it.is(Code::NoLeader));
-            if rounds >= ROUNDS || is_leaderless || has_waited(error) {
+            if rounds >= self.rounds || is_leaderless || has_waited(error) {
                 return false;
             }
             tokio::time::sleep(wait(rounds)).await;

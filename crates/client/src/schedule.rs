@@ -285,6 +285,7 @@ impl Schedule {
         if ripe > 0 {
             let pause = REOPEN_AFTER + REOPEN_AFTER_EACH * u32::try_from(ripe).unwrap_or(u32::MAX);
             (self.watch.opened, self.watch.not_before) = (now, now + pause);
+            self.watch.due = self.watch.due.map(|_| now + pause);
         }
         let watched = locks.into_iter().take(ripe).map(|kept| {
             kept.is_watched = true;
@@ -394,8 +395,9 @@ impl Kept {
 }
 
 fn is_unknown_route(error: &Error) -> bool {
-    // A proxy in front of the node may know only the routes of its time.
-    let is_foreign = matches!(error, Error::NotUnderstood { .. });
+    // A proxy in front of the node may know only the routes of its time. Its 502 says nothing.
+    let statuses = ["status 403", "status 404", "status 405", "status 501"];
+    let is_foreign = matches!(error, Error::NotUnderstood { why, .. } if statuses.iter().any(|it| why.starts_with(it)));
     is_foreign || error.is(Code::UnknownPath) || error.is(Code::WrongMethod)
 }
 
@@ -506,6 +508,34 @@ mod tests {
             assert_eq!((at, singles.len()), (now, 2));
             assert!(singles.iter().all(|it| it.is_single && &*it.address == "a"));
         }
+    }
+
+    #[test]
+    fn only_a_proxy_that_lacks_the_route_counts_as_an_older_node() {
+        for (status, is_single) in [("404 Not Found", true), ("502 Bad Gateway", false)] {
+            let mut schedule = schedule();
+            let _kept = keep(&mut schedule, 0, ms(0));
+            for turn in 0..4 {
+                let (now, mut renewals) = next(&mut schedule);
+                if turn == 3 {
+                    assert_eq!(renewals[0].is_single, is_single, "{status}");
+                }
+                let refusal = crate::client::refused("a", status, b"<html>");
+                schedule.handle_answer(now, renewals.remove(0), Err(refusal));
+            }
+        }
+    }
+
+    #[test]
+    fn a_large_watch_is_seldom_opened_anew() {
+        let (mut schedule, mut openings) = (schedule(), 0);
+        for id in 0..4_000 {
+            let now = ms(id as u64 / 2);
+            keep(&mut schedule, id, now);
+            schedule.hold(now, &id.to_string(), "key".into(), 9);
+            openings += schedule.poll(now).len();
+        }
+        assert_eq!(openings, 3);
     }
 
     #[test]

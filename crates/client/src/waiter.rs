@@ -97,7 +97,13 @@ impl Waiter<'_> {
         }
         let mut round_max = FIRST_ROUND;
         loop {
-            let answer = self.ask(std::mem::replace(&mut round_max, ROUND)).await;
+            let mut answer = self.ask(std::mem::replace(&mut round_max, ROUND)).await;
+            // An older node says so, but the caller gets this error after the place is gone.
+            if let Err(Error::Problem(it)) = &mut answer
+                && let Some(at) = it.detail.rfind(": this client keeps its place")
+            {
+                it.detail.truncate(at);
+            }
             let is_late = self.left().is_zero();
             match answer {
                 // If the lease is not fresh, an answer was slow, or this process was paused. The
@@ -109,11 +115,7 @@ impl Waiter<'_> {
                     }
                 }
                 Err(error) if is_late => return Err(error),
-                Err(Error::Problem(mut held)) if held.is(Code::LockHeld) => {
-                    // An older node says so, but the caller gets this error after the place is gone.
-                    if let Some(at) = held.detail.rfind(": this client keeps its place") {
-                        held.detail.truncate(at);
-                    }
+                Err(Error::Problem(held)) if held.is(Code::LockHeld) => {
                     self.report(&held.ids, &held.detail);
                     self.last_error = Some(Error::Problem(held));
                     continue;

@@ -79,6 +79,7 @@ func supervise(ctx context.Context, lock *dui.Lock, command []string) error {
 		case <-ctx.Done():
 		}
 		_ = process.Process.Signal(syscall.SIGTERM)
+		// If the command has ended, this goroutine ends with the program.
 		<-lock.Lost()
 		_ = process.Process.Kill()
 	}()

@@ -74,5 +74,7 @@ async def unless_unknown(answer: Awaitable[T]) -> T | None:
 
 
 def octets(value: bytes | str) -> bytes:
-    """Converts text to UTF-8."""
-    return value.encode() if isinstance(value, str) else value
+    """Converts text to UTF-8. Programs also pass None and binary files."""
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return value
+    return value.encode() if isinstance(value, str) else b"".join(value or ())

@@ -133,17 +133,19 @@ class Keeper:
         leases, time = self._leases.copy(), now()
         if any(lease.due <= time for lease in leases):
             due = [it for it in leases if it.due <= time + (0 if it.round else it.ttl / ALONG)]
-            for silent in {lease.unanswered_at for lease in due}:
-                if silent:
-                    self.exchange.nodes.turn_from(silent)
+            silent = {lease.unanswered_at for lease in due if lease.unanswered_at}
             this = object()
             for lease in due:
                 lease.round, lease.unanswered_at, lease.due = this, None, time + lease.ttl / SILENCE
             due.sort(key=lambda lease: lease.ends)
-            self.process.start(self._round(due, this, self.exchange.nodes.current))
+            self.process.start(self._round(due, this, silent))
         return min((min(lease.due, lease.next_signal) for lease in leases), default=time)
 
-    async def _round(self, leases: list[Kept], this: object, address: str) -> None:
+    async def _round(self, leases: list[Kept], this: object, silent: set[str]) -> None:
+        # A turn is logged, so it happens here, and not in the loop.
+        for address in silent:
+            self.exchange.nodes.turn_from(address)
+        address = self.exchange.nodes.current
         is_older = address in self._older
 
         async def renew(batch: list[Kept]) -> None:

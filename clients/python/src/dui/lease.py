@@ -29,7 +29,7 @@ RENEWALS, NOTICE = 4, 3
 # The least time for a release, and the time for one attempt if there are other nodes.
 RELEASE_S_MIN = 2.0
 ATTEMPT_S_MAX = 3.0
-GONE = {"unknown_lease": "its lease has ended", "lock_lost": "its key was deleted"}
+GONE = {"unknown_lease": "its lease has ended", "lock_lost": "its key was deleted, or its lease has ended"}
 
 
 class Kept:
@@ -59,6 +59,8 @@ class Kept:
         self._keeper = keeper
         self._process = keeper.process
         self._given_up = Signal()
+        # The end of the revocation that `give_up` has asked for, and whether the lease is known to be gone.
+        self._tried, self._is_revoked = Signal(), False
         self._is_reported = False
 
     @property
@@ -101,7 +103,7 @@ class Kept:
         if now() >= self.ends:
             self.lose(f"it was not renewed within {self.ttl:g} s ({why})")
         elif self.ending.set():
-            self._process.warn("%s is ending, because renewals fail (%s)", self.what, why)
+            self._process.warn_behind("%s is ending, because renewals fail (%s)", self.what, why)
 
     def renewed(self, asked: float) -> None:
         self.read_clock()
@@ -137,17 +139,25 @@ class Kept:
     async def release(self) -> None:
         """Gives the lease up, and revokes it. If the caller is cancelled, that goes on in the background."""
         with self._process.busy():
-            if self.give_up():
-                await self.revoke()
+            if not self.give_up():
+                if self._process.is_inherited:
+                    return
+                # The program may end when this returns, so wait for the thread that is at it.
+                await Scope(self._process).wait(self._tried, now() + self._keeper.limit)
+                if self._is_revoked or self._process.closed.is_set:
+                    return
+            await self.revoke()
 
     async def revoke(self, until: float = math.inf) -> None:
         try:
             await self._revoke(until)
         except Error:
+            self._tried.set()
             raise
         except BaseException:
             self.revoke_behind()
             raise
+        self._tried.set()
 
     def revoke_behind(self) -> Signal:
         """Revokes the lease in the background. Returns the signal of the end."""
@@ -157,6 +167,7 @@ class Kept:
                 await self._revoke(math.inf)
 
         done = Signal()
+        done.listen(self._tried.set)
         # Without a thread or a loop, the lease ends by itself.
         with suppress(RuntimeError):
             self._process.start(quietly(), done)
@@ -167,17 +178,19 @@ class Kept:
         until = min(until, now() + min(max(self.ends - now(), RELEASE_S_MIN), limit))
         # The end of the client does not interrupt this.
         scope, count = Scope(self._process), exchange.nodes.count
-        timeout = ATTEMPT_S_MAX if count > 1 else limit
+        timeout = min(ATTEMPT_S_MAX, (until - now()) / 2) if count > 1 else limit
         call = Call("DELETE", self.path, timeout, True, has_id=True, is_single=True, until=until, scope=scope)
         errors: list[Error] = []
         while True:
             try:
                 await exchange.ask(call, Body.whole)
+                self._is_revoked = True
                 return
             except Closed:
                 raise
             except Error as error:
                 if is_unknown(error):
+                    self._is_revoked = True
                     if any(map(may_be_done, errors)):
                         return
                     if self.is_held and not self._is_reported:
@@ -206,7 +219,7 @@ class Kept:
 
     def _report_loss(self, why: str) -> None:
         self._is_reported = True
-        self._process.warn("%s is lost: %s", self.what, why)
+        self._process.warn_behind("%s is lost: %s", self.what, why)
 
 
 def is_limit(error: Error) -> bool:

@@ -64,7 +64,7 @@ class Leased:
 
         With an `AsyncClient`, await the result. It tries again for some seconds after errors that
         may pass. If the lease had already ended, the error is a `Problem` with the code
-        `unknown_lease`. A second call does nothing.
+        `unknown_lease`. A second call waits for the first one, and tries again if that has failed.
         """
         return self._api._runtime.run(self._kept.release())
 

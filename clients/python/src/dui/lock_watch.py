@@ -10,7 +10,7 @@ import math
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
-from .errors import Closed, Error, Problem
+from .errors import Closed, Error, NotUnderstood, Problem
 from .exchange import JSON, Body, Call, Exchange
 from .lease import GONE, Kept, is_limit
 from .nodes import pause
@@ -28,6 +28,7 @@ AGE_S = 0.1
 REOPEN_S, REOPEN_S_PER_LOCK = 0.25, 0.001
 # What a node accepts in one request.
 LOCKS_MAX, BODY_BYTES_MAX = 10_000, 8_000_000
+FOREIGN_REFUSALS = ("status 403", "status 404", "status 405", "status 501")
 # A stream that has lasted this long ends the back-off.
 STEADY_S = 2.0
 # After this time, an older node may have been upgraded.
@@ -53,7 +54,9 @@ class OlderNodes:
 
     def note(self, address: str, error: Error, doubt_s: float = 0) -> bool:
         """Returns whether this error is the answer of such a node. After a limit, it counts as one for `doubt_s`."""
-        if isinstance(error, Problem) and error.code in ("unknown_path", "wrong_method"):
+        # A proxy in front of the node may know only the routes of its time.
+        is_foreign = isinstance(error, NotUnderstood) and error.why in FOREIGN_REFUSALS
+        if is_foreign or isinstance(error, Problem) and error.code in ("unknown_path", "wrong_method"):
             self.newer.discard(address)
             self._until[address] = now() + OLDER_S
         elif doubt_s and is_limit(error) and address not in self.newer:

@@ -18,7 +18,7 @@ from typing import Any, Generic, NamedTuple, TypeVar
 from .errors import Closed
 from .reports import Warnings
 from .signals import Signal, now
-from .waiting import Runtime
+from .waiting import Runtime, finish
 
 T = TypeVar("T")
 
@@ -49,6 +49,8 @@ class Process:
         # The client is being closed, and that is done. In between, releases share its connections.
         self.closed, self.ended = Signal(), Signal()
         self.warn = Warnings().warn
+        self._unlogged: deque[tuple[str, tuple[object, ...]]] = deque()
+        self._logging = threading.Lock()
         self._pid = os.getpid()
         # For each piece of work that runs: the signal of its end.
         self._running: set[Signal] = set()
@@ -74,6 +76,24 @@ class Process:
             done.set()
             raise
         return done
+
+    def warn_behind(self, text: str, *values: object) -> None:
+        """As `warn`, but a slow handler of the program delays no renewal."""
+        self._unlogged.append((text, values))
+        if not self._logging.locked():
+            try:
+                self.start(self._log())
+            except RuntimeError:
+                finish(self._log())
+
+    async def _log(self) -> None:
+        while self._unlogged and self._logging.acquire(blocking=False):
+            try:
+                while self._unlogged:
+                    text, values = self._unlogged.popleft()
+                    self.warn(text, *values)
+            finally:
+                self._logging.release()
 
     async def each(self, items: Iterable[T], work: Callable[[T], Awaitable[None]], at_once: int) -> None:
         """Works on several items at a time. Returns when the last item has been begun."""
