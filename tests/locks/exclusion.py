@@ -12,6 +12,8 @@ otherwise the show would prove nothing. A holder whose session outlives its writ
 
 Six more processes share a lock with three slots, and run `slot_holder.py`. No slot number may have two holders.
 
+`programs.py` adds a lock that the command, an embedded node and the clients share without any store.
+
 `SOAK_MINUTES` sets a shorter time than half an hour, to try the show.
 """
 
@@ -20,12 +22,14 @@ import contextlib
 import json
 import os
 import random
+import re
 import shutil
 import signal
 import typing
 
 from tests.harness import busy, faults, lab, net, nodes, stores, verdict
 from tests.harness.access import Access
+from tests.locks.programs import Programs
 
 MINUTES = verdict.amount("SOAK_MINUTES", 30)
 # The show prints its results so far each time after this many minutes.
@@ -60,7 +64,7 @@ def main(show):
     lab.need("etcdctl", "apt-get install etcd-client")
     lab.debian_modules("etcd3", remedy="apt-get install python3-etcd3")
     loader, kinds = stores.Loader(show), lockers(show)
-    hosts = net.hosts(show, faults.MANAGERS + 1)
+    *hosts, spare = net.hosts(show, faults.MANAGERS + 2)
     with faults.disks(show, hosts):
         town = faults.Town(show, hosts, random.Random(25))
         flags = hosts[-1].access.flags("-ca", "-token")
@@ -68,7 +72,8 @@ def main(show):
         turns = stores.Running(show, taking).result(2 * FIRST_S)
         show.judge("a lock that is released belongs to the next one after", turns["free_ms"], "ms",
                    worst_max=FREE_MS_MAX)
-        crowded = busy_faults(town)
+        programs = Programs(show, town, spare)
+        more = *busy_faults(town), programs.deleted_keys
         files = {kind: show.dir / OWN_STORES.get(kind, "store") for kind in kinds}
         kinds_at = {file: [kind for kind in kinds if files[kind] == file] for file in files.values()}
         for file in kinds_at:
@@ -82,11 +87,12 @@ def main(show):
         running.append(show.spawn(["/bin/sh", "-c", RESUME, show.dir / "paused"]))
         try:
             wait_for_first(show, files)
-            for part in faults.parts(MINUTES, PART_MINUTES):
-                faults.play(town, part * 60, crowded)
-                for file in kinds_at:
-                    show.say(f"     {file.name}: {len(written(file)):,} writes so far, "
-                             f"{len(late(accepted(written(file))))} of them after one of a later holder")
+            with programs.running():
+                for part in faults.parts(MINUTES, PART_MINUTES):
+                    faults.play(town, part * 60, more)
+                    for file in kinds_at:
+                        show.say(f"     {file.name}: {len(written(file)):,} writes so far, "
+                                 f"{len(late(accepted(written(file))))} of them after one of a later holder")
         finally:
             for process in running:
                 os.killpg(process.pid, signal.SIGKILL)
@@ -94,6 +100,7 @@ def main(show):
         judge(show, file, users)
     judge_sessions(show, files["consul"])
     judge_slots(show)
+    programs.judge(int(HOLDERS_A_MINUTE_MIN * MINUTES))
 
 
 def busy_faults(town):
@@ -222,6 +229,10 @@ def judge_sessions(show, store):
 def judge_slots(show):
     """Whether each holder of a slot has had a number of its own."""
     rows = [line.split() for line in (show.dir / "slots").read_text().splitlines()]
+    # While a disk is full, the managers refuse the key of a number. The manual promises a warning then.
+    without, rows = sum(row[1] == "none" for row in rows), [row for row in rows if row[1] != "none"]
+    warned = len(re.findall("DUI_SLOT is not set.*the limit of a manager's disk", (show.dir / "slots.log").read_text()))
+    show.must(without <= warned, f"slots: {without} holders had no number; {warned} were warned of a full disk")
     counts, least = collections.Counter(slot for _, slot, _, _ in rows), int(HOLDERS_A_MINUTE_MIN * MINUTES)
     show.must(set(counts) == set(map(str, range(SLOTS))) and min(counts.values()) >= least,
               f"slots: holders by number: {dict(sorted(counts.items()))}; only 0 to {SLOTS - 1}, at least {least} each")
@@ -250,5 +261,6 @@ if __name__ == "__main__":
         "holder; without tokens, some would be",
         "no key has two holders with living sessions",
         "no slot number has two holders; with a wrong rule for the numbers, some would",
+        "no two programs are at work at once, except for a quarter of the ttl after a key is deleted",
         f"a lock that is released belongs to the next one within {FREE_MS_MAX} ms",
     ])
