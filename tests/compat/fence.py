@@ -128,10 +128,13 @@ def crossings(today: pathlib.Path, releases: list[pathlib.Path]) -> set[str]:
     items = promised(today)
     old = {shown.identity for shown in items if shown.name in released}
     exported: set[object] = {shown.identity for shown in items if shown.shown_by == "dui"}
+    released_types = {shown.path for shown in items if shown.identity in old and shown.kind in ("struct", "enum")}
     found = set()
     for shown in items:
         if shown.shown_by not in FRONT:
-            if shown.name not in released and "::" in shown.path:
+            # A method that `dui` adds to one of its released types cannot be hidden at that type's other path.
+            is_of_dui = shown.identity in exported and shown.path.rpartition("::")[0] in released_types
+            if shown.name not in released and "::" in shown.path and not is_of_dui:
                 found.add(f"{shown.name} is new: make it pub(crate) or #[doc(hidden)]")
         elif shown.kind in ("struct", "enum") and shown.identity not in old and not can_grow(shown):
             found.add(f"{shown.name} cannot grow: make it #[non_exhaustive]")

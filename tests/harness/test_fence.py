@@ -13,6 +13,7 @@ RELEASED = {
         #[non_exhaustive] pub struct Old { pub size: u8 }
         #[non_exhaustive] pub enum Kind { First }
         pub struct Moved(pub u8);
+        pub struct Exported(u8);
         pub trait Job {}
         #[doc(hidden)] pub fn revealed() {}
     """,
@@ -29,6 +30,8 @@ TODAY = {
         accessors!();
         #[doc(hidden)] impl Old { pub fn in_hidden_block() {} }
         #[non_exhaustive] pub enum Kind { First, Second, #[doc(hidden)] Hidden }
+        pub struct Exported(u8);
+        impl Exported { pub fn added_by_dui() {} }
         pub trait Job { fn provided() {} }
         pub fn revealed() {}
         mod private { pub fn unreachable() {} pub fn hidden_use() {} #[doc(hidden)] pub fn hidden_target() {} }
@@ -39,7 +42,7 @@ TODAY = {
     """,
     "dui_client": "pub struct Answer { pub text: String } pub struct Pair(pub u8, pub u8); pub fn new() {}",
     "dui": """
-        pub use {dui_base::inner::Rigid, dui_low::Moved as Renamed};
+        pub use {dui_base::inner::Rigid, dui_low::Exported, dui_low::Moved as Renamed};
         pub enum Closed { One }
         pub struct Open { pub size: u8 }
         #[non_exhaustive] pub enum Error { Low(dui_low::Old) }
