@@ -29,8 +29,8 @@ from .types import Lease
 ALONG, SILENCE, PAUSE = 8, 6, 20
 # A node makes larger bodies wait behind uploads.
 BODY_BYTES_MAX = 16 * 1024
-# The most requests at a time: of one round, and of the releases when the client is closed.
-RENEWALS_MAX, RELEASES_MAX = 8, 64
+# The most requests at a time: with many leases each, and with one each, as for releases and for older nodes.
+BATCHES_MAX, SINGLES_MAX = 8, 64
 # When the time for these releases is over, their threads or tasks need a moment to end.
 SETTLE_S = 0.5
 # A timer does not count the time for which the machine sleeps, so read the clock this often.
@@ -101,7 +101,7 @@ class Keeper:
             with self.process.busy():
                 self.process.closed.set()
                 mine += [lease for lease in self._leases.copy() if lease.give_up()]
-                await self.process.each(mine, revoke, RELEASES_MAX)
+                await self.process.each(mine, revoke, SINGLES_MAX)
             await self.process.settle(until + SETTLE_S)
         finally:
             self.process.ended.set()
@@ -154,7 +154,10 @@ class Keeper:
                 with suppress(Closed):
                     await self._renew(batch, this, address, is_older)
 
-        await self.process.each(([lease] for lease in leases) if is_older else batches(leases), renew, RENEWALS_MAX)
+        if is_older:
+            await self.process.each(([lease] for lease in leases), renew, SINGLES_MAX)
+        else:
+            await self.process.each(batches(leases), renew, BATCHES_MAX)
 
     async def _renew(self, batch: list[Kept], this: object, address: str, is_older: bool) -> None:
         asked = now()
