@@ -270,7 +270,7 @@ def many(it: Part) -> None:
     # All at once would measure the machine.
     with ONE_AT_A_TIME if count > 1_000 else contextlib.nullcontext():
         it.send("many", prefix := f"{it.name()}.", count, TTL)
-        it.expect("held", prefix, within=300)
+        it.expect("held", prefix, within=120)
         it.scene.outlast(TTL)
         assert it.scene.ask("GET", f"/v1/consistent:count?prefix={prefix}")["count"] == count
         assert [name for name in list(it.player.events) if name.startswith(prefix)] == [prefix]

@@ -7,13 +7,32 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
 use tokio::runtime::{Handle, Id};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 
 use crate::schedule::Certainty;
 
+/// How many locks are taken, or released, at a time. Thousands at once would each open a
+/// connection, and the handshakes would keep the renewals waiting.
+pub(crate) const AT_ONCE: usize = 64;
+
 /// Clones of a client share them while they have the same credentials.
-#[derive(Debug, Default)]
-pub(crate) struct Keepers(Mutex<HashMap<Id, Weak<Keeper>>>);
+#[derive(Debug)]
+pub(crate) struct Keepers {
+    running: Mutex<HashMap<Id, Weak<Keeper>>>,
+    /// Turns for grants, and for first requests for a lock.
+    pub(crate) takes: Semaphore,
+    pub(crate) releases: Semaphore,
+}
+
+impl Default for Keepers {
+    fn default() -> Self {
+        Self {
+            running: Mutex::default(),
+            takes: Semaphore::new(AT_ONCE),
+            releases: Semaphore::new(AT_ONCE),
+        }
+    }
+}
 
 /// The task ends with the last handle.
 #[derive(Debug)]
@@ -43,7 +62,7 @@ impl Keepers {
         F: Future<Output = ()> + Send + 'static,
     {
         let runtime = Handle::current();
-        let mut keepers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut keepers = self.running.lock().unwrap_or_else(PoisonError::into_inner);
         // A new runtime can have the id of one that has stopped.
         let running = keepers.get(&runtime.id()).and_then(Weak::upgrade);
         if let Some(keeper) = running.filter(|it| !it.commands.is_closed()) {

@@ -33,6 +33,7 @@ impl Client {
     /// # Errors
     /// See [`Error`].
     pub async fn keep_lease(&self, ttl: Duration) -> Result<KeptLease, Error> {
+        let _turn = self.keepers.takes.acquire().await;
         let mut sent = clock::now();
         let Lease { id, ttl_ms } = self.grant_lease(ttl).await?;
         let (ttl, granted) = (Duration::from_millis(ttl_ms), clock::now());

@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 use crate::client::{Call, Client};
 use crate::clock;
 use crate::error::Error;
-use crate::keepers::Keeper;
+use crate::keepers::{AT_ONCE, Keeper};
 use crate::lease::path_of;
 use crate::problem::Code;
 use crate::request_id::REQUEST_ID;
@@ -26,8 +26,6 @@ use crate::retry;
 const TIME_MIN: Duration = Duration::from_secs(2);
 /// After this time, or half of its own, a client with several addresses leaves a silent node.
 const ATTEMPT_MAX: Duration = Duration::from_secs(3);
-/// How many last attempts are under way at a time.
-const AT_ONCE: usize = 64;
 
 /// Begins to revoke a lease that would last for `certain` without that.
 pub(crate) fn start(
@@ -41,7 +39,9 @@ pub(crate) fn start(
     runtime.spawn(async move {
         let Pending(client, keeper, id) = &pending;
         let time = certain.min(client.consistent_timeout()).max(TIME_MIN);
-        let revoked = revoke(client, id, time).await;
+        let until = clock::now() + time;
+        let _turn = client.keepers.releases.acquire().await;
+        let revoked = revoke(client, id, until.saturating_sub(clock::now())).await;
         keeper.unrevoked().remove(id);
         if let Some(error) = revoked
             .as_ref()

@@ -19,8 +19,6 @@ use crate::problem::Code;
 
 /// The round of a client with one address.
 pub(crate) const ROUND: Duration = Duration::from_secs(20);
-/// The first round is short, so that a key that blocks the lock is reported soon.
-const FIRST_ROUND: Duration = Duration::from_secs(1);
 /// The delay before the client retries after an error.
 const PAUSE: Duration = Duration::from_millis(100);
 /// How long after its deadline a wait ends, if no node has answered by then.
@@ -89,15 +87,20 @@ pub(crate) async fn take<S>(
 
 impl Waiter<'_> {
     async fn wait(&mut self) -> Result<(HeldLock, KeptLease), Error> {
-        match self.client.keep_lease(self.request.ttl).await {
-            Ok(lease) => self.lease = Some(lease),
-            Err(busy) if busy.is_limit() && !self.left().is_zero() => sleep(PAUSE).await,
-            // A wrong address must fail at once, so no other first error is repeated.
-            Err(error) => return Err(error),
+        while self.lease.is_none() {
+            match self.client.keep_lease(self.request.ttl).await {
+                Ok(lease) => self.lease = Some(lease),
+                Err(busy) if busy.is_limit() && !self.left().is_zero() => sleep(PAUSE).await,
+                // A wrong address must fail at once, so no other first error is repeated.
+                Err(error) => return Err(error),
+            }
         }
-        let mut round_max = FIRST_ROUND;
+        // The first request does not wait. So it soon ends its turn, and names a blocking key.
+        let mut turn = Some(self.client.keepers.takes.acquire().await);
         loop {
-            let mut answer = self.ask(std::mem::replace(&mut round_max, ROUND)).await;
+            let round_max = turn.as_ref().map_or(ROUND, |_| Duration::ZERO);
+            let mut answer = self.ask(round_max).await;
+            turn = None;
             // An older node says so, but the caller gets this error after the place is gone.
             if let Err(Error::Problem(it)) = &mut answer
                 && let Some(at) = it.detail.rfind(": this client keeps its place")
