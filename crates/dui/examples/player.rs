@@ -23,8 +23,8 @@ type Failure = (String, String);
 
 #[derive(Clone)]
 enum Holder {
-    Client(Client),
-    Embedded(Service, Box<dui::services::Services>),
+    Client(Box<Client>),
+    Embedded(Service, dui::services::Services),
 }
 
 enum Held {
@@ -43,11 +43,11 @@ async fn main() -> Result<(), Box<dyn Error>> {
             let token = std::fs::read_to_string(env::var("DUI_TOKEN_FILE")?)?;
             let store = server.consistent().with_token(token.trim());
             (
-                Holder::Embedded(store, Box::new(server.services().clone())),
+                Holder::Embedded(store, server.services().clone()),
                 Some(server),
             )
         }
-        _ => (Holder::Client(Client::from_env()?), None),
+        _ => (Holder::Client(Client::from_env()?.into()), None),
     };
     let (sender, mut lines) = mpsc::unbounded_channel();
     thread::spawn(move || {
