@@ -38,7 +38,8 @@ class Neighbours(unittest.TestCase):
         self.assertRegex(top["clients"][0]["name"], "^batch")
         self.assertEqual(top["prefixes"][0]["prefix"], "batch/")
         own = scene.top(access=quiet.access)
-        self.assertEqual([(it["name"], it["watches"]) for it in own["clients"]], [("quiet", 1)])
+        # Its own watch, and one for the key of each lock.
+        self.assertEqual([(it["name"], it["watches"]) for it in own["clients"]], [("quiet", 4)])
         self.assertGreaterEqual(own["clients"][0]["leases"], 3)
         self.assertNotIn("batch", json.dumps(own))
 
