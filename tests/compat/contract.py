@@ -11,7 +11,9 @@ from tests.robustness.fleet import binary
 
 def main(show):
     own, show.binary = binary(), RELEASES[-1].binary(show.say)
-    for report, holds in stories.play(Scene(show, HOLDERS, own), [row for row in ROWS if not row.needs_new_nodes]):
+    # Such a node takes one request for each lease, and all players share one machine with it.
+    scene = Scene(show, HOLDERS, own, many=100)
+    for report, holds in stories.play(scene, [row for row in ROWS if not row.needs_new_nodes]):
         show.must(holds, report)
 
 
