@@ -97,6 +97,7 @@ const FOUNDATION: &[&str] = &[
     "bugs",
     "clock",
     "id",
+    "mutex",
     "rate",
     "wire",
     "seal",

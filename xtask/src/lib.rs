@@ -8,6 +8,7 @@
 //! - [`layers`]: each crate, and each module of `dui-core`, must import only from lower layers.
 //! - [`circles`]: files of a crate must not form an import cycle.
 //! - [`purity`]: pure crates must not use clocks, sockets, random numbers or hash maps.
+//! - [`poison`]: all crates must take their locks in one way.
 //! - [`sources`]: every source file must have a header, stay within a length limit, and contain no
 //!   unfinished code.
 //! - [`links`]: every link in a document must have an existing target.
@@ -21,6 +22,7 @@ pub mod layers;
 pub mod lexer;
 pub mod links;
 pub mod modules;
+pub mod poison;
 pub mod purity;
 pub mod ratchet;
 pub mod rust;

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use xtask::tree::{self, File};
-use xtask::{absence, circles, layers, links, purity, ratchet, rust, sources};
+use xtask::{absence, circles, layers, links, poison, purity, ratchet, rust, sources};
 
 const CORE: &str = "crates/core/src/";
 /// Crates that must be pure. Their tests must be pure, too.
@@ -93,6 +93,14 @@ fn an_error_of_a_disk_is_never_taken_for_an_absence() {
         } else {
             Vec::new()
         }
+    });
+}
+
+#[test]
+fn locks_are_taken_in_one_way() {
+    check(|file| match file.path.ends_with(".rs") {
+        true => poison::check(&file.path, &file.text),
+        false => Vec::new(),
     });
 }
 

@@ -3,11 +3,12 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU32;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use dui_client::Code;
 use dui_etcd::{ClientPort, Etcd, Handled, Login};
+use dui_node::core::mutex::lock;
 use dui_node::service::incident::Incident;
 use dui_node::service::{Doorkeeper, Granted, Identity, Service};
 use dui_node::{Budget, Consumer, Full, Handle, HandleError, LeaveOutcome, Shares, Turn, Turns};
@@ -452,7 +453,7 @@ impl App {
 
     fn locked(&self) -> MutexGuard<'_, Settings> {
         let settings = &self.0.settings;
-        settings.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(settings)
     }
 
     /// Marks the node as not ready, and waits for [`Settings::drain`]. If an earlier call
@@ -528,7 +529,7 @@ pub(crate) struct StreamSlot {
 }
 
 fn counts(streams: &Mutex<Shares>) -> MutexGuard<'_, Shares> {
-    streams.lock().unwrap_or_else(PoisonError::into_inner)
+    lock(streams)
 }
 
 impl StreamSlot {

@@ -10,8 +10,10 @@
 //! certainly the same, and a collision of the 16 bits costs one wait.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{SystemTime, UNIX_EPOCH};
+
+use dui_node::core::mutex::lock;
 
 const HASH_BITS: u32 = 16;
 pub(crate) const HASH_MASK: u64 = (1 << HASH_BITS) - 1;
@@ -51,7 +53,7 @@ impl Indexes {
             let counter = seconds.max((index >> HASH_BITS) + 1).min(COUNTER_MAX);
             counter << HASH_BITS | answer & HASH_MASK
         };
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = lock(&self.0);
         if all.len() >= QUESTIONS_MAX {
             all.clear();
         }

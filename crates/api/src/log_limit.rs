@@ -5,8 +5,10 @@
 //! additional sources share one line.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
+
+use dui_node::core::mutex::lock;
 
 /// The minimum time between two log lines for the same source.
 const INTERVAL: Duration = Duration::from_secs(60);
@@ -43,7 +45,7 @@ impl<Source: Ord> LogLimit<Source> {
     /// Counts an event. Returns `None` if it is too early for the next log line. Otherwise returns
     /// the number of events since the previous line. The caller must then write the log line.
     pub fn note(&self, now: Instant, source: Source) -> Option<u64> {
-        let mut sources = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sources = lock(&self.0);
         let Sources { own, others } = &mut *sources;
         if !own.contains_key(&source) && own.len() == SOURCES_MAX {
             // The table is full, so remove the sources whose last line is at least `INTERVAL` old.

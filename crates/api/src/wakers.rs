@@ -4,9 +4,10 @@
 //! does not matter whose watch has woken it.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use dui_kv::{RangeRequest, WatchCreateRequest};
+use dui_node::core::mutex::lock;
 use dui_node::service::{Error, Service};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared, WeakShared, select_all};
@@ -47,7 +48,7 @@ impl Wakers {
         range: (Vec<u8>, Vec<u8>),
         revision: i64,
     ) -> Shared<Watching> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = lock(&self.0);
         let open = all
             .get(&range)
             .filter(|it| it.0 <= revision)

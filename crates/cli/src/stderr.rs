@@ -15,10 +15,11 @@ use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::FileExt;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use dui_node::core::mutex::{lock, unpoisoned};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{SigSet, Signal};
 
@@ -163,15 +164,14 @@ impl Lines {
                 return;
             }
             let woken = self.0.done.wait_timeout(state, left);
-            (state, _) = woken.unwrap_or_else(PoisonError::into_inner);
+            (state, _) = unpoisoned(woken);
         }
     }
 }
 
 impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
-        // A poisoned mutex is safe to use: no code panics while the state is partly updated.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// Waits for lines, and takes all of them from the queue. `buffer` must be
@@ -181,7 +181,7 @@ impl Shared {
         let mut state = self.state();
         state.idle = true;
         let waited = self.work.wait_while(state, empty);
-        let mut state = waited.unwrap_or_else(PoisonError::into_inner);
+        let mut state = unpoisoned(waited);
         state.idle = false;
         std::mem::swap(&mut state.queue, buffer);
         let dropped = std::mem::take(&mut state.dropped);
@@ -195,7 +195,7 @@ impl Shared {
     fn pause(&self, time: Duration) -> bool {
         let going_on = |state: &mut State| !state.ending;
         let waited = self.work.wait_timeout_while(self.state(), time, going_on);
-        let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        let (state, _) = unpoisoned(waited);
         !state.ending
     }
 }

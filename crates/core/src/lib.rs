@@ -28,6 +28,8 @@ pub mod id;
 pub mod keyring;
 pub mod managers_key;
 mod membership;
+#[doc(hidden)]
+pub mod mutex;
 pub mod peer;
 mod rate;
 pub mod reconcile;

@@ -1,9 +1,10 @@
 //! Client URLs: where clients reach this node and the voters, as far as this node knows.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock};
 
 use dui_node::core::NodeId;
+use dui_node::core::mutex::lock;
 
 /// The longest URL that a node remembers, in bytes.
 const URL_BYTES_MAX: usize = 512;
@@ -32,7 +33,6 @@ impl ClientUrls {
     }
 
     pub(crate) fn of_voters(&self) -> MutexGuard<'_, BTreeMap<NodeId, String>> {
-        let known = self.of_voters.lock();
-        known.unwrap_or_else(PoisonError::into_inner)
+        lock(&self.of_voters)
     }
 }

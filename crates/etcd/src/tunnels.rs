@@ -11,13 +11,14 @@
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
 use dui_node::consistent::Consistent;
 use dui_node::core::NodeId;
+use dui_node::core::mutex::lock;
 use dui_node::service::Client;
 use futures_util::StreamExt;
 use http::uri::PathAndQuery;
@@ -141,8 +142,7 @@ impl Tunnels {
 
     async fn link(&self, to: NodeId, kind: Kind) -> Result<Link, Status> {
         let slot = {
-            let all = self.all.lock();
-            let mut all = all.unwrap_or_else(PoisonError::into_inner);
+            let mut all = lock(&self.all);
             all.entry((to, kind)).or_default().clone()
         };
         let mut slot = slot.lock_owned().await;

@@ -11,10 +11,11 @@ use std::collections::{HashMap, VecDeque};
 use std::future::{pending, poll_fn};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
 
 use dui_core::Event;
+use dui_core::mutex::lock;
 use dui_managers::ids::ClusterId;
 use dui_managers::state::View;
 use futures_core::Stream;
@@ -111,7 +112,7 @@ impl History {
 
     /// The changes of the members and of the leader, which outlast the other events.
     pub(crate) fn timeline(&self) -> MutexGuard<'_, Timeline> {
-        self.timeline.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.timeline)
     }
 
     /// Adds a new view.
@@ -192,8 +193,7 @@ impl History {
     }
 
     fn lock(&self) -> MutexGuard<'_, Ring> {
-        // A poisoned lock is safe to use: no code can panic while the data is partly updated.
-        self.ring.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.ring)
     }
 }
 

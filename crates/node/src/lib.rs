@@ -38,7 +38,6 @@ mod kit;
 mod limits;
 mod location;
 mod managers;
-mod mutex;
 mod node;
 mod options;
 mod own;

@@ -1,9 +1,10 @@
 //! Timings: a histogram to which several threads can add durations.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use dui_core::Histogram;
+use dui_core::mutex::lock;
 
 /// A [`Histogram`] of durations. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -21,7 +22,6 @@ impl Timings {
     }
 
     fn lock(&self) -> MutexGuard<'_, Histogram> {
-        // Ignore poisoning, because no code can panic while it holds this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }

@@ -5,11 +5,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_core::mutex::lock;
 use dui_managers::state::State;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-use crate::lock::lock;
 use crate::rpc::call::Digest;
 use crate::types::Membership;
 use crate::waiting::until;

@@ -13,7 +13,6 @@ mod checkpoints;
 mod codec;
 pub mod group;
 pub mod initial_snapshot;
-mod lock;
 pub mod past;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod readback;

@@ -21,6 +21,7 @@ use std::fmt::Debug;
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock};
 
+use dui_core::mutex::lock;
 use dui_managers::state::{Command, Outcome};
 use futures_util::{Stream, TryStreamExt};
 use openraft::async_runtime::watch::{WatchReceiver, WatchSender};
@@ -31,7 +32,6 @@ use openraft::{EntryPayload, LogIdOptionExt, RaftSnapshotBuilder};
 use tokio::sync::watch;
 
 use crate::checkpoints::{Checkpoint, Checks};
-use crate::lock::lock;
 use crate::store::{LogFault, LogStore, Pieces, Replay, Snapshots, Spool, StoreError};
 use crate::types::{Entry, LogId, SnapshotMeta, StoredMembership, Types, raised_by};
 pub use agreed::Agreed;

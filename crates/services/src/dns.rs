@@ -7,13 +7,14 @@ use std::hash::BuildHasher;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::num::{NonZeroU16, NonZeroU32};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use dui_catalog::dns::{
     Endpoint, Finding, Pools, QUERY_BYTES_MAX, Request, Subject, Transport, Zones,
 };
+use dui_node::core::mutex::lock;
 use dui_node::service::{self, Service};
 use dui_node::{Admission, Bounds};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -58,11 +59,11 @@ pub struct DnsToken(Arc<Mutex<Option<String>>>);
 
 impl DnsToken {
     pub fn replace(&self, token: Option<String>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = token;
+        *lock(&self.0) = token;
     }
 
     fn given_to(&self, service: Service) -> Service {
-        match &*self.0.lock().unwrap_or_else(PoisonError::into_inner) {
+        match &*lock(&self.0) {
             Some(token) => service.with_token(token),
             None => service,
         }
@@ -263,7 +264,7 @@ impl Server {
             Subject::Leader(name) => Box::pin(self.leader(name)).await,
             Subject::Server => self.find(&Subject::Server),
             _ => {
-                let mut pools = self.pools.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut pools = lock(&self.pools);
                 self.services
                     .read(|it| request.find(it, &mut pools, seed))
                     .unwrap_or(Finding::Failed)

@@ -3,10 +3,11 @@
 use std::collections::{BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, AtomicUsize};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dui_catalog::{Agent, Forbidden, Refused, Targets};
+use dui_node::core::mutex::lock;
 use dui_node::core::{Mono, NodeId, Now};
 use dui_node::{Handle, HandleError, own_addresses};
 use tokio::sync::{Notify, watch};
@@ -127,7 +128,7 @@ impl State {
 
     /// No lock is held during I/O. Use [`Self::input`] for all that can cause work.
     pub(crate) fn agent(&self) -> MutexGuard<'_, Agent> {
-        self.agent.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.agent)
     }
 
     /// Changes the agent, and wakes the tasks and readers that this concerns.
@@ -176,7 +177,7 @@ impl State {
     }
 
     fn awaited(&self) -> MutexGuard<'_, HashMap<String, watch::Sender<()>>> {
-        self.awaited.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.awaited)
     }
 
     /// Resolves when the node has left or stopped.
@@ -197,10 +198,7 @@ impl State {
     }
 
     fn has_address(&self, ip: IpAddr) -> bool {
-        let mut known = self
-            .addresses
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut known = lock(&self.addresses);
         let now = self.began.elapsed();
         if now >= known.0 {
             *known = (now + ADDRESSES_LIFE, own_addresses());

@@ -9,10 +9,11 @@
 
 use std::collections::HashMap;
 use std::num::NonZeroU32;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use dui_node::Consumer;
+use dui_node::core::mutex::lock;
 
 /// The maximum number of clients whose request rate is tracked. When this number is reached,
 /// clients that have sent nothing for a second are removed.
@@ -37,8 +38,7 @@ impl Rates {
 
     /// Counts a request of this client. Returns `false` if the request exceeds the rate limit.
     pub(crate) fn admit(&self, client: &Consumer, now: Instant) -> bool {
-        let paid_until = self.paid_until.lock();
-        let mut paid_until = paid_until.unwrap_or_else(PoisonError::into_inner);
+        let mut paid_until = lock(&self.paid_until);
         if let Some(until) = paid_until.get_mut(client) {
             let next = (*until).max(now) + self.part;
             let fits = next <= now + Duration::from_secs(1);

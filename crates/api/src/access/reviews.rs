@@ -1,8 +1,9 @@
 //! Reviews: notice when the user of a long request loses a right.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
+use dui_node::core::mutex::lock;
 use dui_node::service::{Error, Granted, Service};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -54,7 +55,7 @@ impl Reviews {
     }
 
     fn all(&self) -> MutexGuard<'_, HashMap<Credential, Review>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

@@ -5,9 +5,10 @@
 //! users needs no verdict of another node.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use dui_node::core::mutex::lock;
 use dui_node::service::{Error, Identity, Service};
 use tokio::time::Instant;
 
@@ -111,6 +112,6 @@ impl Users {
     }
 
     fn all(&self) -> MutexGuard<'_, HashMap<Credential, Verdict>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }

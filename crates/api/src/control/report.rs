@@ -3,11 +3,12 @@
 //! Any member can ask for them, so they have no secret, no key of an entry, and no value.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use axum::extract::State;
 use dui_node::QUERY_BYTES_MAX;
+use dui_node::core::mutex::lock;
 use dui_node::core::{Member, MemberState, NodeId, Role};
 use futures_util::future::join_all;
 use tokio::time::timeout;
@@ -131,8 +132,4 @@ async fn own(app: &App) -> Files {
         .into_iter()
         .filter_map(|(name, text)| Some((name.into(), text?)))
         .collect()
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -5,13 +5,14 @@
 //! that much memory with empty hands, and then builds the answer again.
 
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
 use axum::extract::{FromRequestParts, Request};
 use axum::http::request::Parts;
 use axum::response::Response;
+use dui_node::core::mutex::lock;
 use dui_node::{Turn, Turns};
 use tokio::time::timeout;
 
@@ -89,7 +90,7 @@ impl Attempt {
     }
 
     fn end_turn(&self) {
-        *self.turn.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *lock(&self.turn) = None;
     }
 }
 

@@ -7,10 +7,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use dui_client::{AskedQuery, Code};
+use dui_node::core::mutex::lock;
 use dui_node::{Handle, Queries, Query};
 use tokio::runtime;
 use tokio::task::AbortHandle;
@@ -157,12 +158,6 @@ impl Drop for Hold {
             }
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // A poisoned lock is safe to use, because no code can panic while the data is
-    // partly updated.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -1,12 +1,13 @@
 //! List: the instances of the catalog, for our clients and for Prometheus.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use axum::response::Response;
 use dui_client::{Code, Instance, InstanceCheck, InstanceList, Problem, parse_duration};
 use dui_node::Buffer;
+use dui_node::core::mutex::{lock, unpoisoned};
 use dui_services::catalog::{Catalog, Listed};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -102,7 +103,7 @@ async fn list(reader: &Reader, name: Option<&str>, query: ListQuery) -> Result<R
             all = near(catalog, &all);
         }
         all.retain(|it| !only_healthy || it.is_healthy());
-        *next.lock().unwrap_or_else(PoisonError::into_inner) = paging.cut(&mut all, key);
+        *lock(&next) = paging.cut(&mut all, key);
         all
     };
     let render = |all: &[Listed]| indexed(array(all.iter().map(instance)));
@@ -117,7 +118,7 @@ async fn list(reader: &Reader, name: Option<&str>, query: ListQuery) -> Result<R
             render,
         )
         .await?;
-    let next = next.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let next = unpoisoned(next.into_inner());
     let cursor = next.map_or(String::new(), |it| format!(r#","cursor":"{it}""#));
     let mut json = Buffer::default();
     json.push(br#"{"instances":"#);

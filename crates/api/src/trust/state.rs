@@ -1,9 +1,10 @@
 //! State: the tokens and certificates of a node, which come from its files and from its cluster.
 
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use axum::http::HeaderValue;
 use dui_kv::roster::TokenList;
+use dui_node::core::mutex::lock;
 use dui_trust::host::renewer::Stored;
 use dui_trust::issuer::Issuer;
 use tokio::sync::{Notify, watch};
@@ -67,7 +68,7 @@ pub(crate) struct Sources {
 
 impl Trust {
     pub(crate) fn sources(&self) -> MutexGuard<'_, Sources> {
-        self.sources.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.sources)
     }
 }
 

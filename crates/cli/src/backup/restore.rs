@@ -4,7 +4,7 @@
 
 use std::io::{self, Cursor, Read, Write};
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use dui::backup::Title;
@@ -13,6 +13,7 @@ use dui_etcd::SnapshotContent;
 use dui_node::consensus::backup::Backup;
 use dui_node::consensus::ids::ClusterId;
 use dui_node::consensus::state::State;
+use dui_node::core::mutex::lock;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -46,7 +47,7 @@ pub(crate) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
         false => client.restore_above(file, args.min_revision).await,
     };
     let entries_revision_before = {
-        let (title, bar) = &*progress.lock().unwrap_or_else(PoisonError::into_inner);
+        let (title, bar) = &*lock(&progress);
         bar.clear();
         title.entries_revision()
     };
@@ -187,7 +188,7 @@ struct Watched(Box<dyn Read + Send>, Arc<Mutex<(Title, Bar)>>);
 impl Read for Watched {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let bytes = self.0.read(buffer)?;
-        let (title, bar) = &mut *self.1.lock().unwrap_or_else(PoisonError::into_inner);
+        let (title, bar) = &mut *lock(&self.1);
         title.read(&buffer[..bytes]);
         show(title, bar, "sending");
         Ok(bytes)

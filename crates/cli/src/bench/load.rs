@@ -2,11 +2,12 @@
 //! connection.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use std::{io, mem, thread};
 
 use dui_client::{Client, Code, Lane, Prepared};
+use dui_node::core::mutex::lock;
 use nix::sys::prctl;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -164,7 +165,6 @@ impl Load {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // A poisoned mutex is safe to use: no code panics while the state is partly updated.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use dui_core::Mono;
+use dui_core::mutex::lock;
 use tokio::sync::RwLock;
 use tokio::time::timeout;
 
@@ -11,7 +12,6 @@ use super::room::{ROOM_MIN, Sizing};
 use crate::clock;
 use crate::limits::shares::Consumer;
 use crate::limits::turns::{Turn, Turns};
-use crate::mutex::lock;
 use crate::service::{Error, Limit};
 
 /// A longer wait for a turn is a condition, for [`CROWDED_FOR`].

@@ -6,8 +6,9 @@
 //! that has already begun. Only one round runs at a time.
 
 use std::mem;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
+use dui_core::mutex::lock;
 use tokio::sync::OnceCell;
 
 /// Groups concurrent reads into rounds. All reads of a round share one check that this manager is
@@ -56,8 +57,7 @@ impl<T: Clone> Reads<T> {
     }
 
     fn next(&self) -> MutexGuard<'_, Arc<OnceCell<T>>> {
-        // A poisoned lock is safe to use: no code can panic while the data is partly updated.
-        self.next.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.next)
     }
 }
 

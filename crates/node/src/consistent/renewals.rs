@@ -4,8 +4,9 @@
 //! each manager's disk would need a thousand syncs in this second.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
+use dui_core::mutex::lock;
 use dui_kv::LeaseTtl;
 use tokio::sync::oneshot;
 
@@ -89,8 +90,7 @@ impl Renewals {
     }
 
     fn lock(&self) -> MutexGuard<'_, Queue> {
-        // A poisoned lock is safe to use: no code can panic while the data is partly updated.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

@@ -5,10 +5,11 @@
 //! group. On the leader, the replica also writes changes.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_core::mutex::lock;
 use dui_kv::{Body, Change, Header, LeaseIds, LeaseTtl, Response, Store};
 use dui_managers::state::Command;
 use dui_raft::group::{Group, GroupError};
@@ -477,8 +478,7 @@ impl Replica {
     }
 
     fn time(&self) -> MutexGuard<'_, AgreedTime> {
-        // A poisoned lock is safe to use: no code can panic while the data is partly updated.
-        self.time.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.time)
     }
 }
 

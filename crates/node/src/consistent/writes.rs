@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dui_core::mutex::lock;
 use dui_kv::kind::Kind;
 use dui_kv::{Change, Response, Store};
 use futures_util::future::BoxFuture;
@@ -15,7 +16,6 @@ use crate::clock;
 use crate::limits::ledger::Ledger;
 use crate::limits::shares::Consumer;
 use crate::limits::turns::Turn;
-use crate::mutex::lock;
 use crate::service::Error;
 
 /// For whom a change is written. The default is the node itself.

@@ -1,7 +1,9 @@
 //! State: stores whether each provider works. This information can explain why a node finds no
 //! other nodes.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
+
+use dui_core::mutex::lock;
 
 /// The current state of one provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,7 +46,7 @@ impl Board {
     }
 
     fn lines(&self) -> std::sync::MutexGuard<'_, Vec<ProviderState>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

@@ -1,7 +1,9 @@
 //! Progress: lets other threads see that the writer of shared entries hangs or fails.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
+
+use dui_core::mutex::lock;
 
 /// What the writer is doing. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -33,6 +35,6 @@ impl Progress {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }

@@ -4,8 +4,10 @@
 //! thread specifies how many client requests it wants to collect. The queue wakes the thread when
 //! this number is reached, or when a job is urgent.
 
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Condvar, Mutex, MutexGuard};
 use std::time::Instant;
+
+use dui_core::mutex::{lock, unpoisoned};
 
 #[derive(Debug)]
 pub(super) struct Queue<T> {
@@ -76,7 +78,7 @@ impl<T> Queue<T> {
             state.wanted = Some(requests);
             let Some(deadline) = deadline else {
                 let waited = self.ready.wait(state);
-                state = waited.unwrap_or_else(PoisonError::into_inner);
+                state = unpoisoned(waited);
                 continue;
             };
             let left = deadline.saturating_duration_since(Instant::now());
@@ -85,7 +87,7 @@ impl<T> Queue<T> {
                 return false;
             }
             let waited = self.ready.wait_timeout(state, left);
-            state = waited.unwrap_or_else(PoisonError::into_inner).0;
+            state = unpoisoned(waited).0;
         }
         state.wanted = None;
         true
@@ -113,8 +115,7 @@ impl<T> Queue<T> {
     }
 
     fn state(&self) -> MutexGuard<'_, State<T>> {
-        // Ignore poisoning, because no code can panic while it holds this lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 }
 

@@ -9,8 +9,9 @@
 //! driver, which handles all these requests together. Meanwhile another event may have woken the
 //! driver. In that case, the driver handles all waiting requests, and needs no further wake-up.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
+use dui_core::mutex::lock;
 use tokio::runtime::{Handle, Id};
 use tokio::sync::{Notify, mpsc};
 use tokio::task::coop::cooperative;
@@ -94,8 +95,7 @@ impl Arrivals {
     }
 
     fn planned(&self) -> MutexGuard<'_, Vec<Id>> {
-        // Ignore poisoning, because no code can panic while it holds this lock.
-        self.planned.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.planned)
     }
 }
 

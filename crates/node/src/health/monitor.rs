@@ -1,8 +1,9 @@
 //! Monitor: the state of the health model that all handles of a node share.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::SystemTime;
 
+use dui_core::mutex::lock;
 use dui_core::{LeaderNews, Mono};
 use tokio::sync::watch;
 
@@ -77,12 +78,12 @@ impl Monitor {
     }
 
     pub(super) fn notes(&self) -> MutexGuard<'_, Notes> {
-        self.notes.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.notes)
     }
 
     /// Judges these facts, and logs the conditions that have begun or ended.
     pub(super) fn assess(&self, facts: &Facts) -> Health {
-        let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut memory = lock(&self.memory);
         let (health, changes) = memory.assess(clock::mono(), facts);
         changes.into_iter().for_each(log);
         health

@@ -21,8 +21,9 @@
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
+use dui_core::mutex::{lock, unpoisoned};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -164,8 +165,7 @@ impl Admission {
     }
 
     fn lock(&self) -> MutexGuard<'_, Table> {
-        // A poisoned lock is safe to use: no code can panic while the data is partly updated.
-        self.0.table.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.table)
     }
 }
 
@@ -243,8 +243,7 @@ impl Admitted {
     /// Whether this connection already counts towards the limit of the client `name`.
     #[doc(hidden)]
     pub fn is_of(&self, name: &str) -> bool {
-        let consumer = self.consumer.lock();
-        let consumer = consumer.unwrap_or_else(PoisonError::into_inner);
+        let consumer = lock(&self.consumer);
         matches!(&*consumer, Consumer::Named(known) if &**known == name)
     }
 
@@ -252,8 +251,7 @@ impl Admitted {
     /// Returns `false` if this client has reached its limit, and all connections that could be
     /// replaced are busy.
     pub fn belongs_to(&self, name: &Arc<str>) -> bool {
-        let consumer = self.consumer.lock();
-        let mut consumer = consumer.unwrap_or_else(PoisonError::into_inner);
+        let mut consumer = lock(&self.consumer);
         if matches!(&*consumer, Consumer::Named(known) if known == name) {
             return true;
         }
@@ -287,7 +285,7 @@ impl Drop for Admitted {
     fn drop(&mut self) {
         self.waits();
         let consumer = self.consumer.get_mut();
-        let consumer = consumer.unwrap_or_else(PoisonError::into_inner);
+        let consumer = unpoisoned(consumer);
         // The connection may already be missing from the table, because a new connection has
         // replaced it. Then `remove` does nothing.
         self.admission.lock().remove(consumer, self.number);

@@ -3,10 +3,10 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
+use dui_core::mutex::lock;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::shares::Consumer;
-use crate::mutex::lock;
 
 #[derive(Debug)]
 pub(crate) struct Allowance {

@@ -16,9 +16,10 @@
 //! part: see [`shares`](crate::limits::shares).
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use dui_core::mutex::lock;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
@@ -293,12 +294,6 @@ impl Drop for Holding {
             self.budget.freed.notify_waiters();
         }
     }
-}
-
-/// Locks the budget. A poisoned lock is safe to use: the byte counts are correct even if another
-/// task has panicked.
-fn lock(held: &Mutex<Shares>) -> MutexGuard<'_, Shares> {
-    held.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -11,8 +11,9 @@
 //! [`shares`](super::shares)). A client at its limit does not hold up those who wait behind it.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
+use dui_core::mutex::lock;
 use tokio::sync::oneshot;
 
 use super::shares::{Consumer, Shares};
@@ -81,7 +82,7 @@ impl Lane {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 }
 

@@ -7,12 +7,12 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use dui_core::Mono;
+use dui_core::mutex::lock;
 use serde::{Deserialize, Serialize};
 
 use super::shares::Consumer;
 use crate::clock;
 use crate::consistent::REQUEST_COST;
-use crate::mutex::lock;
 
 /// Rates cover the present period, and the one before.
 const PERIOD: Duration = Duration::from_secs(5);

@@ -13,9 +13,10 @@
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use dui_core::mutex::lock;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -159,10 +160,6 @@ impl PeerPort {
     fn note_refusal(&self) {
         *lock(&self.refused_at) = Some(Instant::now());
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Drop for Unproven<'_> {

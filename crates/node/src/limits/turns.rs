@@ -5,11 +5,11 @@
 
 use std::sync::{Arc, Mutex};
 
+use dui_core::mutex::lock;
 use tokio::sync::oneshot;
 
 use super::fair_queue::FairQueue;
 use super::shares::Consumer;
-use crate::mutex::lock;
 
 /// Clones share the room.
 #[derive(Clone, Debug)]

@@ -4,6 +4,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use dui_core::mutex::lock;
 use dui_core::{Event, Member, MemberState, NodeId, Role};
 use dui_managers::ids::ClusterId;
 use dui_managers::manager::{NotDone, Reply};
@@ -15,7 +16,6 @@ use super::state::{GroupInfo, LeaderState, LeaderStatus, ManagerRequest, Views};
 use crate::event_loop::core_handle::HandleError;
 use crate::handle::Handle;
 use crate::history::NodeEvent;
-use crate::mutex::lock;
 
 /// The longest time to wait for the leader's answer to an operator's request.
 const OPERATE_MAX: Duration = Duration::from_secs(10);

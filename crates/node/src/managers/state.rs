@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use dui_core::mutex::lock;
 use dui_core::{LeaderNews, Member, NodeId};
 use dui_managers::ids::ClusterId;
 use dui_managers::manager::{Input, Manager, Order, Reply};
@@ -20,7 +21,6 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::view_history::ViewHistory;
 use crate::consistent::{self, Replica, Seen};
-use crate::mutex::lock;
 
 /// The maximum number of queued messages for the manager's main task.
 const INPUTS_MAX: usize = 256;

@@ -1,9 +1,10 @@
 //! Desk: passes queries to the programs that answer them at this node.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_core::mutex::lock;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
@@ -125,8 +126,7 @@ impl Desk {
     }
 
     fn programs(&self) -> MutexGuard<'_, Vec<Program>> {
-        // A poisoned lock is safe to use: no code can panic while the data is partly updated.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

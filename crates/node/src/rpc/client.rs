@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use dui_core::managers_key::Side;
+use dui_core::mutex::lock;
 use dui_core::{ClusterName, EndOfStream, NodeId, Unsigned};
 use dui_raft::group::{Lane, ResponseFuture, Transport, Unreached};
 use tokio::net::TcpStream;
@@ -15,7 +16,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::connection::{Connection, Ended, lock};
+use super::connection::{Connection, Ended};
 use super::proof::{Prover, Shown};
 use super::silence::Standing;
 use super::{Hello, Kind};

@@ -4,9 +4,9 @@
 use std::collections::VecDeque;
 use std::sync::Mutex;
 
+use dui_core::mutex::lock;
 use tokio::sync::{Notify, oneshot};
 
-use super::connection::lock;
 use crate::streams::Tunnel;
 
 /// The maximum number of tunnels that can wait until a program accepts them. Further

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use dui_core::mutex::lock;
 use dui_kv::{Header, Limits, Store};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -17,7 +18,6 @@ use crate::handle::Handle;
 use crate::limits::lane::Claim;
 use crate::limits::passes::VISITS_HERE_MAX;
 use crate::limits::shares::Consumer;
-use crate::mutex::lock;
 
 /// The longest search for a leader, and the default timeout of a request.
 pub(super) const TIME_MAX: Duration = Duration::from_secs(5);

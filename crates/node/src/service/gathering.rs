@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
+use dui_core::mutex::lock;
 use dui_kv::Header;
 use tokio::sync::oneshot;
 
 use super::error::Error;
-use crate::mutex::lock;
 
 /// The credentials and the timeout, which all renewals of a call must share.
 pub(super) type Caller = (Vec<u8>, Duration);

@@ -26,8 +26,9 @@ use std::io;
 use std::net::SocketAddr;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
+use dui_core::mutex::lock;
 use dui_disk::{
     Directory, Disk, FILES_REMEDY, Missing, is_out_of_files, is_own_directory, make_directory,
     open_own, put, read_whole,
@@ -187,7 +188,7 @@ impl Store {
             is_own_directory(&dir.join(inner)).map_err(failed)?;
         }
         let root = Directory::new(dir);
-        let lock = lock(dir)?;
+        let lock = lock_directory(dir)?;
         root.hold(LOCK_FILE, &lock).map_err(failed)?;
         let store = Self {
             device: found.dev(),
@@ -300,7 +301,7 @@ impl Store {
             return Err(io::Error::other(what));
         }
         if self.is_missing(LOCK_FILE)? {
-            let lock = lock(self.dir()).map_err(io::Error::other)?;
+            let lock = lock_directory(self.dir()).map_err(io::Error::other)?;
             self.check_owner(kept)?;
             self.root.hold(LOCK_FILE, &lock)?;
         }
@@ -336,8 +337,7 @@ impl Store {
     }
 
     fn kept(&self) -> MutexGuard<'_, BTreeMap<&'static str, Vec<u8>>> {
-        // A poisoned lock is safe to use: no code can panic while the data is partly updated.
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.kept)
     }
 }
 
@@ -422,7 +422,7 @@ where
 }
 
 /// Locks the directory, and writes the identity of this process to the lock file.
-fn lock(dir: &Path) -> Result<File, StorageError> {
+fn lock_directory(dir: &Path) -> Result<File, StorageError> {
     let failed = |source| StorageError::of(dir, source);
     // Like the other files of the data directory, the lock file is accessible only to its owner.
     let mut options = OpenOptions::new();

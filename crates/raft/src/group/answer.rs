@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_core::mutex::lock;
 use dui_managers::rpc;
 use openraft::LogIdOptionExt;
 use openraft::raft::{AppendEntriesRequest, SnapshotResponse};
@@ -14,7 +15,6 @@ use tokio::time::{Instant, timeout};
 use super::Group;
 use super::parts::Installed;
 use crate::codec::log_id_out;
-use crate::lock::lock;
 use crate::rpc::call::{Note, Question, Reply};
 use crate::rpc::{
     AppendEntriesResponse, Call, INSTALLING, NOT_SAVED, Request, Response, SnapshotPart,

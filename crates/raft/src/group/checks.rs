@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_core::mutex::lock;
 use dui_managers::state::State;
 use dui_managers::version::ClusterVersion;
 use futures_util::StreamExt;
@@ -20,7 +21,6 @@ use tokio::time::{Instant, timeout};
 use super::{Fitness, Group};
 use crate::bugs::CopyBug;
 use crate::checkpoints::Checkpoint;
-use crate::lock::lock;
 use crate::rpc::call::Question;
 use crate::runtime::spawn_blocking;
 use crate::types::{LogId, RaftId};

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use dui_core::mutex::lock;
 use futures_util::future::{join3, join4};
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -10,7 +11,6 @@ use tokio::time::{Instant, timeout};
 
 use super::{Fitness, Group};
 use crate::bugs::CopyBug;
-use crate::lock::lock;
 use crate::runtime::spawn_blocking;
 use crate::store::LogFault;
 use crate::waiting::{LOOK_MAX, pause, until};

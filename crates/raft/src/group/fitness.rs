@@ -10,6 +10,7 @@
 
 use std::time::Duration;
 
+use dui_core::mutex::lock;
 use openraft::LogIdOptionExt;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::Instant;
@@ -18,7 +19,6 @@ use super::Group;
 use super::following::Following;
 use super::transfer::SYNCING_MAX;
 use crate::bugs::CopyBug;
-use crate::lock::lock;
 
 /// For how long a manager may lag, be without a leader, or wait for its disk, and still be fit. An
 /// election takes less. Slow disks lengthen both.

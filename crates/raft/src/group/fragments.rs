@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dui_core::NodeId;
+use dui_core::mutex::lock;
 use tokio::time::{Instant, sleep};
 
-use crate::lock::lock;
 use crate::rpc::call::Fragment;
 
 /// The limit for all incomplete calls together. The largest record has 16 MiB.

@@ -13,6 +13,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_core::mutex::lock;
 use dui_managers::status::RaftStatus;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
@@ -20,7 +21,6 @@ use tokio::time::{Instant, sleep, timeout};
 use super::Group;
 use super::transfer::SYNCING_MAX;
 use crate::bugs::CopyBug;
-use crate::lock::lock;
 use crate::rpc::call::Question;
 
 /// Counting looks ignores the time in which this manager itself stalls.

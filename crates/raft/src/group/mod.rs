@@ -46,6 +46,7 @@ use std::sync::{self, Arc, OnceLock};
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_core::mutex::lock;
 use dui_disk::{Directory, Missing};
 use dui_managers::election_timeout::ElectionTimeout;
 pub use dui_managers::election_timeout::{Elections, Lead, TimeoutFloor};
@@ -62,7 +63,6 @@ use openraft::{ChangeMembers, LogIdOptionExt, Precondition};
 use tokio::sync::{Mutex, SetOnce, watch};
 
 use crate::bugs::Bug;
-use crate::lock::lock;
 use crate::past::{Past, StoppedGroup};
 pub use crate::rpc::call::{DiskUse, Report};
 use crate::rpc::call::{Question, Reply};

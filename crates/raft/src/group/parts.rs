@@ -12,10 +12,10 @@ use std::time::Duration;
 use std::{io, mem};
 
 use dui_core::NodeId;
+use dui_core::mutex::lock;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
-use crate::lock::lock;
 use crate::rpc::SnapshotPart;
 use crate::runtime::spawn_blocking;
 use crate::store::{SNAPSHOT_BYTES_MAX, Snapshots, Spool};

@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_core::mutex::lock;
 use dui_managers::version::ClusterVersion;
 use tokio::time::Instant;
 
 use super::window::Window;
 use crate::bugs::CopyBug;
-use crate::lock::lock;
 use crate::rpc::call::{Note, Reply, Report};
 use crate::types::Vote;
 

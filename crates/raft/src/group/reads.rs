@@ -12,13 +12,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_core::mutex::lock;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{ReadPolicy, ServerState};
 use tokio::time::{Instant, timeout};
 
 use super::{Fitness, Group, GroupError};
 use crate::bugs::CopyBug;
-use crate::lock::lock;
 use crate::rpc::call::Question;
 use crate::types::{RaftId, Vote};
 

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_core::mutex::lock;
 use dui_managers::version::ClusterVersion;
 
 use super::{DiskUse, Fitness, Group, Report};
 use crate::bugs::CopyBug;
-use crate::lock::lock;
 
 /// An older report says nothing about the present.
 const FRESH: Duration = Duration::from_secs(3);

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_core::mutex::lock;
 use dui_managers::state::Command;
 use dui_managers::version::ClusterVersion;
 use futures_util::future::join_all;
@@ -16,7 +17,6 @@ use tokio::time::{sleep, timeout};
 use super::holding_back::HoldingBack;
 use super::{Group, GroupError, Lane};
 use crate::bugs::CopyBug;
-use crate::lock::lock;
 use crate::rpc::call::Question;
 use crate::types::{RaftId, raise_to};
 

@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_core::mutex::lock;
 use dui_kv::{Change, Store};
 use dui_managers::state::Command;
 use tokio::sync::Notify;
@@ -22,7 +23,6 @@ use tokio::time::{Instant, timeout};
 
 use crate::bugs::CopyBug;
 use crate::group::{Group, GroupError};
-use crate::lock::lock;
 use plan::{Plan, Rules, Step};
 pub use shares::disk_bytes_for;
 

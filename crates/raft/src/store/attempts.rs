@@ -7,11 +7,10 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use dui_core::mutex::lock;
 use tokio::sync::Notify;
 // Use tokio's `Instant`, because it follows the virtual time in simulations.
 use tokio::time::Instant;
-
-use crate::lock::lock;
 
 /// The pause after the first failed attempt to save a snapshot. Each further failure doubles
 /// the pause, up to `PAUSE_MAX`.

@@ -8,10 +8,10 @@ use std::io;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
+use dui_core::mutex::lock;
 use dui_disk::Disk;
 
 use super::replace::ASIDE;
-use crate::lock::lock;
 
 /// A disk with less free space counts as full. Simulated disks are small, to keep trials short.
 const FREE_BYTES_MIN: u64 = match cfg!(feature = "simulation") {

@@ -8,6 +8,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 use std::{fmt, io};
 
+use dui_core::mutex::lock;
 use dui_disk::Disk;
 use dui_managers::status::StoreMetrics;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
@@ -22,7 +23,6 @@ use super::kept::{Kept, Reader, Taken};
 use super::replace;
 use super::shared::Shared;
 use super::writer::Writer;
-use crate::lock::lock;
 use crate::record::Record;
 use crate::rpc::REQUEST_BYTES;
 use crate::runtime::spawn_blocking;

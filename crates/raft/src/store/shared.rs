@@ -7,11 +7,12 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::path::Path;
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Condvar, Mutex, MutexGuard};
 use std::time::Duration;
 use std::{fmt, io, mem};
 
 use dui_core::Histogram;
+use dui_core::mutex::{lock, unpoisoned};
 use dui_disk::BODY_BYTES_MAX;
 use dui_managers::status::StoreMetrics;
 use openraft::storage::IOFlushed;
@@ -24,7 +25,6 @@ use super::held::{Change, Encoded, Held};
 use super::kept::Spot;
 use super::purged;
 use crate::bugs::Bug;
-use crate::lock::lock;
 use crate::types::{LogId, Types};
 
 /// The maximum size of a frame, in bytes. A frame can be larger only if a single change exceeds
@@ -375,7 +375,7 @@ impl Shared {
     pub(super) fn wait(&self, is_full: impl Fn(u64) -> bool) -> Work {
         let state = lock(&self.state);
         let waited = self.work.wait_while(state, |state| state.is_idle());
-        let mut state = waited.unwrap_or_else(PoisonError::into_inner);
+        let mut state = unpoisoned(waited);
 
         let last = state.closing;
         if last {

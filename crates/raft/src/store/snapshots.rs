@@ -21,6 +21,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
+use dui_core::mutex::lock;
 use dui_disk::{
     Disk, DiskFile, Format, Frames, HEADER_BYTES, Header, ReadError, Reader, SPARE_BYTES, Wrong,
     frame_head, is_full, leave_space, unfinished,
@@ -31,7 +32,6 @@ use super::attempts::Attempts;
 use super::error::{StoreError, remedy};
 use super::file::salt;
 use super::format::StoreFormat;
-use crate::lock::lock;
 
 pub(super) const NAME: &str = "snapshot";
 /// The base name of the temporary file for a snapshot from another manager.

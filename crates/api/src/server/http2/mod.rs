@@ -15,13 +15,14 @@ mod strangers;
 mod streams;
 
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use axum::body::{Body, Bytes};
 use axum::extract::Request;
 use dui_etcd::Claimed;
 use dui_node::Consumer;
+use dui_node::core::mutex::lock;
 use hyper::body::Incoming;
 use hyper::rt::Executor;
 use hyper::server::conn::http2;
@@ -152,7 +153,7 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Requests {
         // Each request has a clone of this executor, so the executor has only a weak pointer to
         // the set of requests. A strong pointer would form a reference cycle.
         if let Some(requests) = self.0.upgrade() {
-            let mut requests = requests.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut requests = lock(&requests);
             while requests.try_join_next().is_some() {}
             requests.spawn(request);
         }

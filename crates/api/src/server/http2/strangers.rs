@@ -11,8 +11,9 @@
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
+use dui_node::core::mutex::lock;
 use dui_node::{Account, Budget, Consumer};
 
 use crate::exchange::in_flight::REQUEST_BYTES;
@@ -100,7 +101,7 @@ impl Strangers {
     }
 
     fn unsent(&self) -> MutexGuard<'_, Vec<Arc<Slot>>> {
-        self.unsent.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.unsent)
     }
 }
 

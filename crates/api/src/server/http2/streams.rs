@@ -17,11 +17,12 @@
 use std::io;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, ready};
 
 use axum::body::{Body, Bytes, HttpBody};
 use dui_node::Admitted;
+use dui_node::core::mutex::lock;
 use hyper::body::{Frame, SizeHint};
 use tokio::time::sleep;
 
@@ -92,9 +93,7 @@ impl Streams {
     }
 
     fn count(&self) -> MutexGuard<'_, usize> {
-        // A poisoned lock is safe to use, because a panic cannot leave the counter
-        // inconsistent.
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.open)
     }
 
     /// Whether the connection has an open request that passed the access check, or a response that

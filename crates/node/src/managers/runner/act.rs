@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dui_core::mutex::lock;
 use dui_managers::ids::{ClusterId, ManagerKind};
 use dui_managers::manager::{Done, Output};
 use dui_raft::group::Group;
@@ -15,7 +16,6 @@ use super::groups::Running;
 use crate::consistent::follow_news;
 use crate::managers::hold::Wire;
 use crate::managers::lead;
-use crate::mutex::lock;
 
 impl Runner {
     /// Starts the Raft group of this cluster. `begins` is `true` if the group is new and has no

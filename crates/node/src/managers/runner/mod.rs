@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dui_core::mutex::lock;
 use dui_core::{Event, LeaderNews, Now, Role};
 use dui_managers::join::Observed;
 use dui_managers::manager::{
@@ -32,7 +33,6 @@ use crate::clock;
 use crate::consistent::Seen;
 use crate::event_loop::core_handle::CoreHandle;
 use crate::history::{EventStream, History, NodeEvent, Sequenced};
-use crate::mutex::lock;
 use crate::rpc::RpcClient;
 use crate::storage::Store;
 use groups::Groups;

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dui_core::mutex::lock;
 use dui_managers::ids::ClusterId;
 use dui_managers::manager::Stage;
 use dui_managers::status::FullCopy;
@@ -13,7 +14,6 @@ use tokio::time::sleep;
 
 use super::Runner;
 use super::damage::Damage;
-use crate::mutex::lock;
 
 /// How often a damaged manager looks for a leader.
 const LOOK: Duration = Duration::from_millis(100);

@@ -8,11 +8,10 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_core::mutex::lock;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
-
-use crate::mutex::lock;
 
 /// A link that works hears the leader each second.
 const HEARD_WITHIN: Duration = Duration::from_millis(1_500);

@@ -8,8 +8,9 @@
 //! changes since the previous request.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
+use dui_core::mutex::lock;
 use dui_kv::{Keys, RangeRequest, Record, Store, prefix_range};
 use dui_managers::ids::ClusterId;
 
@@ -159,9 +160,7 @@ impl Orders {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Vec<u8>, Shared>> {
-        // A poisoned mutex is safe to use, because no code can panic while the map is
-        // partly updated.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

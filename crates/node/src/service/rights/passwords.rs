@@ -5,11 +5,12 @@
 //! line, and delays another client by one hash.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bcrypt::{HashParts, Version};
 use dui_core::NodeId;
+use dui_core::mutex::lock;
 use dui_kv::{AuthError, User};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot};
@@ -143,10 +144,6 @@ pub(super) fn check_hash(hash: &[u8]) -> Result<(), AuthError> {
 fn usable(hash: &[u8]) -> Option<&str> {
     let text = str::from_utf8(hash).ok()?;
     (text.parse::<HashParts>().ok()?.get_cost() <= COST_MAX).then_some(text)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
 //! Rules: what a manager needs to judge clients, apart from the replicated users.
 
-use std::sync::{Arc, PoisonError, RwLock, Weak};
+use std::sync::{Arc, RwLock, Weak};
 
+use dui_core::mutex::unpoisoned;
 use dui_kv::Level;
 
 use super::identity::{Granted, Identity};
@@ -68,9 +69,9 @@ impl Rules {
 }
 
 fn read<T: Clone>(lock: &RwLock<Option<T>>) -> Option<T> {
-    lock.read().unwrap_or_else(PoisonError::into_inner).clone()
+    unpoisoned(lock.read()).clone()
 }
 
 fn set<T>(lock: &RwLock<Option<T>>, value: T) {
-    *lock.write().unwrap_or_else(PoisonError::into_inner) = Some(value);
+    *unpoisoned(lock.write()) = Some(value);
 }

@@ -5,8 +5,9 @@
 //! one of the remaining streams starts a new task.
 
 use std::mem;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
+use dui_core::mutex::lock;
 use dui_kv::{KeySet, Store, WatchCreateRequest};
 use dui_managers::ids::ClusterId;
 use futures_util::future::BoxFuture;
@@ -164,9 +165,7 @@ impl Feeds {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // A poisoned mutex is safe to use, because no code can panic while the state is
-        // partly updated.
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.state)
     }
 }
 

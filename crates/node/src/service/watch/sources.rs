@@ -9,9 +9,8 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_core::mutex::lock;
 use tokio::time::Instant;
-
-use crate::mutex::lock;
 
 #[derive(Default)]
 pub(crate) struct Sources {

@@ -8,12 +8,12 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::task::{Context, Poll, Wake, Waker};
 
+use dui_core::mutex::lock;
 use dui_kv::Event;
 use futures_util::StreamExt;
 use tokio::sync::Notify;
 
 use super::messages::Watched;
-use crate::mutex::lock;
 use crate::service::error::Error;
 use crate::service::forward::older::Items;
 

@@ -3,8 +3,9 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, Weak};
 
+use dui_core::mutex::lock;
+
 use super::tap::Tap;
-use crate::mutex::lock;
 
 /// The credentials of a watch, and its encoded request without the start revision.
 type Key = (Vec<u8>, Vec<u8>);
