@@ -40,7 +40,6 @@ pub(crate) use news::follow_news;
 pub(crate) use policy::Policy;
 pub(crate) use replica::Replica;
 pub use replica::member_id;
-pub(crate) use room::REQUEST_COST;
 pub(crate) use seen::Seen;
 pub(crate) use writes::Writer;
 

@@ -13,8 +13,6 @@ use crate::limits::shares::Consumer;
 
 /// Costs are roughly microseconds. A visit of one key costs 1, and so do this many bytes.
 pub(super) const BYTES_PER_COST: u64 = 32;
-/// What each request costs besides.
-pub(crate) const REQUEST_COST: u64 = 32;
 pub(super) const ROOM_MIN: u64 = (256 << 10) / BYTES_PER_COST;
 pub(super) const ROOM_MAX: u64 = (16 << 20) / BYTES_PER_COST;
 /// The delay that the log may add if several clients write, and if only one does.

@@ -11,9 +11,9 @@ use tokio::runtime::Handle;
 
 use super::author::Author;
 use super::replica::{Replica, entries_of};
-use super::room::{BYTES_PER_COST, REQUEST_COST, ROOM_MAX, Written};
+use super::room::{BYTES_PER_COST, ROOM_MAX, Written};
 use crate::clock;
-use crate::limits::ledger::Ledger;
+use crate::limits::ledger::{Ledger, REQUEST_COST};
 use crate::limits::shares::Consumer;
 use crate::limits::turns::Turn;
 use crate::service::Error;

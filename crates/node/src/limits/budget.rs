@@ -107,7 +107,7 @@ impl Budget {
             reads: Lane::new(bytes_max / 2),
             writes: Lane::new(bytes_max / 4),
             passes: Passes::new(),
-            ledger: Ledger::default(),
+            ledger: Ledger::new(),
         }))
     }
 

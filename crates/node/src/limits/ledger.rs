@@ -6,14 +6,14 @@ use std::net::Ipv4Addr;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use dui_core::Mono;
 use dui_core::mutex::lock;
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use super::shares::Consumer;
-use crate::clock;
-use crate::consistent::REQUEST_COST;
 
+/// Costs are roughly microseconds. Each request costs this much, besides its bytes and keys.
+pub(crate) const REQUEST_COST: u64 = 32;
 /// Rates cover the present period, and the one before.
 const PERIOD: Duration = Duration::from_secs(5);
 /// With this many clients in a period, the cheaper half of them is forgotten.
@@ -41,12 +41,15 @@ pub(crate) struct Rates {
     pub(crate) refusals: f32,
 }
 
-#[derive(Debug, Default)]
-pub(crate) struct Ledger(Mutex<Periods>);
+#[derive(Debug)]
+pub(crate) struct Ledger {
+    opened: Instant,
+    periods: Mutex<Periods>,
+}
 
 #[derive(Debug, Default)]
 struct Periods {
-    began: Mono,
+    began: Duration,
     present: HashMap<Consumer, Counts>,
     previous: HashMap<Consumer, Counts>,
 }
@@ -59,6 +62,13 @@ impl Counts {
 }
 
 impl Ledger {
+    pub(super) fn new() -> Self {
+        Self {
+            opened: Instant::now(),
+            periods: Mutex::default(),
+        }
+    }
+
     /// Counts an answered request of `client`, with the bytes of both directions.
     pub(super) fn note_request(&self, client: Option<&Consumer>, bytes: usize, is_refused: bool) {
         self.note(client, |it| {
@@ -75,17 +85,17 @@ impl Ledger {
     }
 
     pub(crate) fn note(&self, client: Option<&Consumer>, count: impl FnOnce(&mut Counts)) {
-        let (now, client) = (clock::mono(), client.cloned().unwrap_or(OWN_HOST));
-        count(lock(&self.0).row(now, client));
+        let (now, client) = (self.opened.elapsed(), client.cloned().unwrap_or(OWN_HOST));
+        count(lock(&self.periods).row(now, client));
     }
 
     pub(crate) fn rates(&self) -> HashMap<Consumer, Rates> {
-        lock(&self.0).rates(clock::mono())
+        lock(&self.periods).rates(self.opened.elapsed())
     }
 }
 
 impl Periods {
-    fn row(&mut self, now: Mono, client: Consumer) -> &mut Counts {
+    fn row(&mut self, now: Duration, client: Consumer) -> &mut Counts {
         self.advance(now);
         if self.present.len() >= CLIENTS_MAX {
             let mut all = Vec::from_iter(self.present.drain());
@@ -95,7 +105,7 @@ impl Periods {
         self.present.entry(client).or_default()
     }
 
-    fn rates(&mut self, now: Mono) -> HashMap<Consumer, Rates> {
+    fn rates(&mut self, now: Duration) -> HashMap<Consumer, Rates> {
         self.advance(now);
         let seconds = (PERIOD + now.saturating_sub(self.began)).as_secs_f32();
         let mut all = HashMap::<_, Rates>::new();
@@ -109,7 +119,7 @@ impl Periods {
         all
     }
 
-    fn advance(&mut self, now: Mono) {
+    fn advance(&mut self, now: Duration) {
         if now >= self.began + 2 * PERIOD {
             *self = Self {
                 began: now,
@@ -130,15 +140,15 @@ mod tests {
         let mut periods = Periods::default();
         for number in 0..10_000 {
             let (now, other) = (
-                Mono::from_millis(number.into()),
+                Duration::from_millis(number.into()),
                 Ipv4Addr::from_bits(number),
             );
             periods.row(now, Consumer::Host(other.into())).cost += 1;
             periods.row(now, OWN_HOST).cost += 1;
         }
-        let rates = periods.rates(Mono::from_millis(9_999));
+        let rates = periods.rates(Duration::from_millis(9_999));
         assert!(rates.len() <= 2 * CLIENTS_MAX);
         assert_eq!(rates[&OWN_HOST].cost.round(), 1_000.0);
-        assert!(periods.rates(Mono::from_secs(15)).is_empty());
+        assert!(periods.rates(Duration::from_secs(15)).is_empty());
     }
 }

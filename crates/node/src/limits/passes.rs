@@ -5,11 +5,11 @@ use std::panic::resume_unwind;
 use dui_kv::{Answer, Error, Query, Store};
 use futures_util::Stream;
 use tokio::task::spawn_blocking;
+use tokio::time::Instant;
 
 use super::budget::Budget;
 use super::rounds::STEP_ITEMS;
 use super::shares::Consumer;
-use crate::clock;
 
 /// A query that visits at most this many versions runs on the caller's thread.
 pub(crate) const VISITS_HERE_MAX: usize = 1_000;
@@ -71,9 +71,9 @@ impl Budget {
         let (budget, client) = (self.clone(), client.cloned());
         // The work goes on if the caller is cancelled, so the work holds the turn.
         let done = spawn_blocking(move || {
-            let (_turn, began) = (turn, clock::mono());
+            let (_turn, began) = (turn, Instant::now());
             let done = work();
-            let took = clock::mono().saturating_sub(began).as_micros() as u64;
+            let took = began.elapsed().as_micros() as u64;
             budget.ledger().note(client.as_ref(), |it| it.cost += took);
             done
         });
