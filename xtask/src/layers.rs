@@ -17,6 +17,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("dui-linearizability", &[]),
     ("dui-disk", &[]),
     ("dui-kv", &[]),
+    ("dui-flow", &["dui-core", "dui-kv"]),
     ("dui-managers", &["dui-core", "dui-kv"]),
     ("dui-trust", &["dui-core", "dui-kv", "dui-sim"]),
     (
@@ -31,6 +32,7 @@ const CRATES: &[(&str, &[&str])] = &[
             "dui-managers",
             "dui-raft",
             "dui-disk",
+            "dui-flow",
             "dui-trust",
         ],
     ),

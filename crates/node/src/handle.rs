@@ -10,6 +10,7 @@ use dui_core::{
     Acks, Counters, DiscoveryInfo, Entry, Histogram, Input, Member, NodeId, Now, Peer, SelfInfo,
     SharedChoice, SharedInfo, StateCounts, UserEvent, Why,
 };
+use dui_flow::budget::Budget;
 use tokio::sync::{Mutex, oneshot};
 
 use crate::discovery::{Board, ProviderState};
@@ -19,7 +20,6 @@ use crate::event_loop::replies::ReplyTo;
 use crate::health::Monitor;
 use crate::history::{EventStream, History, NodeEvent};
 use crate::kit::Kit;
-use crate::limits::budget::Budget;
 use crate::managers::ManagersState;
 use crate::query::Desk;
 use crate::rpc::{RpcClient, Tunnels};

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use dui_core::{
     Config, Entry, Fatal, ManagersKeys, Member, Peer, Role, RunId, SharedConfig, Tuning,
 };
+use dui_flow::budget::Budget;
 use dui_managers::manager::Setup;
 use dui_managers::voters::Rules as Voting;
 use tokio::sync::{oneshot, watch};
@@ -28,7 +29,6 @@ use crate::host::names;
 use crate::host::sizing::Needs;
 use crate::identity::remember;
 use crate::kit::Kit;
-use crate::limits::budget::Budget;
 use crate::location::follow::Follower;
 use crate::location::{Location, Rules};
 use crate::managers::{ManagersState, RaftService, Runner};

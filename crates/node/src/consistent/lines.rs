@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use dui_core::Mono;
 use dui_core::mutex::lock;
+use dui_flow::client_shares::Consumer;
+use dui_flow::turns::{Turn, Turns};
 use tokio::sync::RwLock;
 use tokio::time::timeout;
 
 use super::room::{ROOM_MIN, Sizing};
 use crate::clock;
-use crate::limits::shares::Consumer;
-use crate::limits::turns::{Turn, Turns};
 use crate::service::{Error, Limit};
 
 /// A longer wait for a turn is a condition, for [`CROWDED_FOR`].

@@ -23,6 +23,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_flow::peer_port::Purpose;
 use dui_kv::{Change, Header, LeaseTtl, Limits, Response, Store};
 use dui_managers::ids::ClusterId;
 use dui_managers::rpc::Operation;
@@ -30,7 +31,6 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::handle::Handle;
-use crate::limits::peer_port::Purpose;
 pub use crate::query::CLIENT_URL_QUERY;
 use crate::rpc::Kind;
 pub use crate::streams::Tunnel;

@@ -10,6 +10,9 @@ use std::time::Duration;
 
 use dui_core::NodeId;
 use dui_core::mutex::lock;
+use dui_flow::allowance::Allowance;
+use dui_flow::client_shares::Consumer;
+use dui_flow::turns::Turns;
 use dui_kv::{Body, Change, Header, LeaseIds, LeaseTtl, Response, Store};
 use dui_managers::state::Command;
 use dui_raft::group::{Group, GroupError};
@@ -29,9 +32,6 @@ use super::seen::Seen;
 use super::time::AgreedTime;
 use super::tuning::Tuning;
 use crate::clock;
-use crate::limits::allowance::Allowance;
-use crate::limits::shares::Consumer;
-use crate::limits::turns::Turns;
 use crate::service::Error;
 
 /// How long the leader collects lease renewals before it writes them in one command.

@@ -8,8 +8,7 @@ use std::mem;
 use std::time::Duration;
 
 use dui_core::Mono;
-
-use crate::limits::shares::Consumer;
+use dui_flow::client_shares::Consumer;
 
 /// Costs are roughly microseconds. A visit of one key costs 1, and so do this many bytes.
 pub(super) const BYTES_PER_COST: u64 = 32;

@@ -4,6 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dui_core::mutex::lock;
+use dui_flow::client_shares::Consumer;
+use dui_flow::ledger::{Ledger, REQUEST_COST};
+use dui_flow::turns::Turn;
 use dui_kv::kind::Kind;
 use dui_kv::{Change, Response, Store};
 use futures_util::future::BoxFuture;
@@ -13,9 +16,6 @@ use super::author::Author;
 use super::replica::{Replica, entries_of};
 use super::room::{BYTES_PER_COST, ROOM_MAX, Written};
 use crate::clock;
-use crate::limits::ledger::{Ledger, REQUEST_COST};
-use crate::limits::shares::Consumer;
-use crate::limits::turns::Turn;
 use crate::service::Error;
 
 /// For whom a change is written. The default is the node itself.

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use dui_flow::peer_port::Fill;
+
 use super::condition::{Kind, Severity, StoreUse};
-use crate::limits::peer_port::Fill;
 use crate::managers::Copies;
 use crate::service::top::pressure::Pressure;
 

@@ -8,12 +8,12 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use dui_disk::SPARE_BYTES;
+use dui_flow::peer_port::Fill;
 use dui_kv::consul::SESSIONS_MAX;
 
 use super::condition::Severity::{Critical, Info, Warning};
 use super::condition::{Condition, Kind, Severity, StoreUse, TOP};
 use super::facts::{Facts, Log, Past, Replica, Seat, Shared};
-use crate::limits::peer_port::Fill;
 use crate::managers::Copies;
 use crate::service::top::pressure::{Pressure, in_words};
 

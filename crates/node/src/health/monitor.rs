@@ -5,6 +5,7 @@ use std::time::SystemTime;
 
 use dui_core::mutex::lock;
 use dui_core::{LeaderNews, Mono};
+use dui_flow::peer_port::PeerPort;
 use tokio::sync::watch;
 
 use super::condition::{Condition, Health, Severity};
@@ -14,7 +15,6 @@ use super::memory::{Change, Memory};
 use super::patrol::Patrol;
 use crate::clock;
 use crate::entries::Progress;
-use crate::limits::peer_port::PeerPort;
 use crate::service::top::pressure::Pressure;
 
 /// See the [module](self). No lock is held during I/O.

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dui_core::{LeaderNews, Member, NodeId, Peer, Role};
+use dui_flow::peer_port::Purpose;
 use dui_raft::group::{Fitness, Lane, Transport};
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
@@ -21,7 +22,6 @@ use super::judge::GRACE;
 use crate::clock;
 use crate::event_loop::core_handle::HandleError;
 use crate::handle::Handle;
-use crate::limits::peer_port::Purpose;
 use crate::managers::LeaderStatus;
 use crate::rpc::{Caller, Service};
 

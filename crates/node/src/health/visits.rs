@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use dui_core::diagnosis::CLOCK_OFF;
 use dui_core::{Member, NodeId};
+use dui_flow::peer_port::Purpose;
 use futures_util::future::join_all;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -16,7 +17,6 @@ use crate::clock;
 use crate::consistent::Place;
 use crate::event_loop::core_handle::HandleError;
 use crate::handle::Handle;
-use crate::limits::peer_port::Purpose;
 use crate::rpc::{LinkFault, RpcClient};
 
 /// The leader follows a member from its first ring on, if it has room.

@@ -9,12 +9,12 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use dui_flow::budget::{Account, Budget};
+use dui_flow::buffer::Buffer;
+use dui_flow::pace::Pace;
 use tokio::time::{Instant, timeout_at};
 
 use super::{HEAD_BYTES, MESSAGE_BYTES_MAX, OPEN_MAX, UNCOUNTED_BYTES};
-use crate::limits::budget::{Account, Budget};
-use crate::limits::buffer::Buffer;
-use crate::limits::pace::Pace;
 
 /// The longest time that a connection waits for the next MiB of a message. The same limit applies
 /// to the last part of the message, which can be shorter than 1 MiB.

@@ -10,6 +10,8 @@ use std::time::Duration;
 use dui_core::managers_key::Side;
 use dui_core::mutex::lock;
 use dui_core::{ClusterName, EndOfStream, NodeId, Unsigned};
+use dui_flow::budget::Budget;
+use dui_flow::peer_port::Purpose;
 use dui_raft::group::{Lane, ResponseFuture, Transport, Unreached};
 use tokio::net::TcpStream;
 use tokio::runtime::Handle;
@@ -20,8 +22,6 @@ use super::connection::{Connection, Ended};
 use super::proof::{Prover, Shown};
 use super::silence::Standing;
 use super::{Hello, Kind};
-use crate::limits::budget::Budget;
-use crate::limits::peer_port::Purpose;
 use crate::streams::{Sealing, Tunnel, Unsecured, connect, hear, say};
 
 /// Sends requests to other nodes. Clones are cheap.

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 
 use dui_core::mutex::lock;
+use dui_flow::budget::Budget;
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
@@ -16,7 +17,6 @@ use tokio::time::{Instant, timeout_at};
 use super::assembly::{Assembly, Message};
 use super::silence::{Silence, Standing};
 use super::{IDLE_MAX, QUEUE_FRAMES_MAX, number_of, parts};
-use crate::limits::budget::Budget;
 use crate::streams::{Sealing, StreamEvent, carry};
 
 /// A connection to one node. Clones share the same connection.

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use dui_core::NodeId;
 use dui_core::wire::FRAME_BYTES_MAX;
+use dui_flow::peer_port::Purpose;
 use socket2::SockRef;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::client::RpcClient;
 use super::{Hello, Kind};
-use crate::limits::peer_port::Purpose;
 use crate::streams::{Sealing, hear, say};
 
 /// A jumbo frame.

@@ -32,9 +32,8 @@ mod tunnels;
 use std::time::Duration;
 
 use dui_core::{ClusterName, NodeId};
+use dui_flow::peer_port::Purpose;
 use prost::Message;
-
-use crate::limits::peer_port::Purpose;
 
 pub(crate) use client::RpcClient;
 pub(crate) use echo::LinkFault;

@@ -14,6 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_flow::connections::Admitted;
+use dui_flow::peer_port::{KeptLink, PeerPort, Purpose};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::copy_bidirectional;
 use tokio::net::TcpStream;
@@ -22,8 +24,6 @@ use tokio::time::{sleep, timeout};
 
 use super::{Hello, LINK_ACCEPTED};
 use crate::event_loop::core_handle::CoreHandle;
-use crate::limits::admission::Admitted;
-use crate::limits::peer_port::{KeptLink, PeerPort, Purpose};
 use crate::streams::{Sealing, connect, give_up_after, say};
 
 /// A port of this size keeps 48 links. The leader takes 64 streams of this voter's address, and

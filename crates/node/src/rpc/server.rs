@@ -8,6 +8,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use dui_core::managers_key::Side;
 use dui_core::{ClusterName, NodeId, Role, Unsigned};
+use dui_flow::budget::{Account, Budget};
+use dui_flow::connections::Admitted;
+use dui_flow::descriptors::Descriptors;
+use dui_flow::peer_port::{PeerPort, Purpose};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, mpsc};
@@ -20,10 +24,6 @@ use super::tunnels::Tunnels;
 use super::{
     Kind, LINK_REFUSED, MARK, OPEN_MAX, QUEUE_FRAMES_MAX, UNCOUNTED_BYTES, caller, echo, parts,
 };
-use crate::limits::admission::Admitted;
-use crate::limits::budget::{Account, Budget};
-use crate::limits::descriptors::Descriptors;
-use crate::limits::peer_port::{PeerPort, Purpose};
 use crate::query::QUERY_TIME_MAX;
 use crate::streams::{Sealing, StreamEvent, Tunnel, carry, say, turn_away};
 

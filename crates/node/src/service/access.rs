@@ -5,6 +5,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use dui_core::mutex::lock;
+use dui_flow::client_shares::Consumer;
+use dui_flow::memory_lane::Claim;
+use dui_flow::passes::VISITS_HERE_MAX;
 use dui_kv::{Header, Limits, Store};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -15,9 +18,6 @@ use super::rights::identity::Identity;
 use super::state::State;
 use crate::consistent::{Consistent, Replica, Writer};
 use crate::handle::Handle;
-use crate::limits::lane::Claim;
-use crate::limits::passes::VISITS_HERE_MAX;
-use crate::limits::shares::Consumer;
 
 /// The longest search for a leader, and the default timeout of a request.
 pub(super) const TIME_MAX: Duration = Duration::from_secs(5);

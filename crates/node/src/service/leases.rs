@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use dui_flow::rounds::STEP_ITEMS;
 use dui_kv::{Body, Change, Header, LeaseGrantRequest, LeaseIds, LeaseRevokeRequest, LeaseTtl};
 use futures_util::future::join_all;
 use prost::Message;
@@ -15,7 +16,6 @@ use super::forward::method::Method;
 use super::gathering::{Caller, Renewal};
 use super::route::{Call, Effect, Needs, Plan};
 use crate::consistent::Place;
-use crate::limits::rounds::STEP_ITEMS;
 
 /// The largest number of leases that one call renews.
 pub const RENEWALS_MAX: usize = 16_384;

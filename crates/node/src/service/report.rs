@@ -1,9 +1,10 @@
 //! Report: hands an [`Incident`] to the node's API, which logs it.
 
+use dui_flow::client_shares::Consumer;
+
 use super::access::Service;
 use super::error::Error;
 use super::incident::{Cause, Incident, Subject, brief};
-use crate::limits::shares::Consumer;
 
 impl Service {
     /// Counts and logs `error`, if it refuses the caller.

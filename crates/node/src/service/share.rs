@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use dui_core::mutex::lock;
+use dui_flow::client_shares::{Consumer, Shares};
 use dui_kv::shares::{Claimant, Exceeded, check};
 use dui_kv::{Change, Level, Store};
 
@@ -10,7 +11,6 @@ use super::access::Service;
 use super::error::{Error, Limit};
 use super::rights::identity::Granted;
 use super::rights::owner::{Owner, is_marked};
-use crate::limits::shares::{Consumer, Shares};
 
 /// The bytes of a write that the store does not show yet.
 pub(super) struct Pending(Arc<Mutex<Shares>>, Consumer, usize);

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::{Arc, Mutex};
 
+use dui_flow::client_shares::Shares;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, watch};
 
@@ -18,7 +19,6 @@ use super::watch::feed::Feeds;
 use super::watch::sources::Sources;
 use super::watch::taps::Taps;
 use super::watch::turns::Turns;
-use crate::limits::shares::Shares;
 use crate::managers::ManagersState;
 use crate::rpc::RpcClient;
 

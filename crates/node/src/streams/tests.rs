@@ -5,12 +5,12 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use dui_core::{ClusterName, Key, Keyring, NodeId};
+use dui_flow::budget::Budget;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 use super::*;
 use crate::event_loop::core_handle::CoreHandle;
-use crate::limits::budget::Budget;
 use crate::rpc::Prover;
 
 const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);

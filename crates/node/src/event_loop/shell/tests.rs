@@ -8,10 +8,10 @@ use std::task::Poll;
 use std::time::Instant;
 
 use dui_core::{Acks, Config, EntryKey, Incarnation, Keyring, Role, RunId, SharedConfig, Write};
+use dui_flow::budget::Budget;
 
 use super::*;
 use crate::event_loop::core_handle::CoreHandle;
-use crate::limits::budget::Budget;
 use crate::rpc::{Prover, RpcServer};
 use crate::storage::{State, Store};
 use crate::streams::Security;

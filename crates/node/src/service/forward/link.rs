@@ -25,6 +25,8 @@ use std::time::Duration;
 use std::{io, mem};
 
 use dui_core::mutex::lock;
+use dui_flow::client_shares::Consumer;
+use dui_flow::turns::Turns;
 use prost::bytes::{Buf, BufMut, Bytes};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{Notify, Semaphore};
@@ -32,8 +34,6 @@ use tokio::task::yield_now;
 use tokio::time::sleep;
 
 use super::method::Method;
-use crate::limits::shares::Consumer;
-use crate::limits::turns::Turns;
 use crate::service::error::Error;
 
 /// The credit with which each side of a channel begins, and the largest body of a frame.

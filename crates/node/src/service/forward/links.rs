@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use dui_core::NodeId;
 use dui_core::mutex::lock;
+use dui_flow::peer_port::Purpose;
 use tokio::io::AsyncReadExt;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -21,7 +22,6 @@ use super::method::Method;
 use super::older::OlderLeader;
 use super::ways::Ways;
 use crate::consistent::{Place, Replica};
-use crate::limits::peer_port::Purpose;
 use crate::rpc::{Kind, LINK_REFUSED, RpcClient};
 use crate::service::error::Error;
 use crate::streams::Tunnel;

@@ -4,12 +4,12 @@
 //! supplies the adapter.
 
 use dui_core::NodeId;
+use dui_flow::client_shares::Consumer;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use prost::bytes::Bytes;
 
 use super::method::Method;
-use crate::limits::shares::Consumer;
 use crate::service::error::Error;
 
 /// A stream that ends with its first error.

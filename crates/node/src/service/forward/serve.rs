@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use dui_flow::budget::Account;
+use dui_flow::memory_lane::Claim;
 use dui_kv::{Adoption, AuthChange, Change, Once, RangeRequest, TxnRequest};
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt};
@@ -12,8 +14,6 @@ use tokio::io::AsyncWriteExt;
 use super::link::{Channel, Link};
 use super::method::Method;
 use crate::consistent::Place;
-use crate::limits::budget::Account;
-use crate::limits::lane::Claim;
 use crate::rpc::{LINK_ACCEPTED, Tunnels};
 use crate::service::access::Service;
 use crate::service::consul;

@@ -11,10 +11,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use dui_core::mutex::lock;
+use dui_flow::passes::VISITS_HERE_MAX;
 use dui_kv::{Keys, RangeRequest, Record, Store, prefix_range};
 use dui_managers::ids::ClusterId;
-
-use crate::limits::passes::VISITS_HERE_MAX;
 
 /// A request that reads the keys of all clients in one queue.
 pub(crate) fn places(name: &[u8]) -> RangeRequest {

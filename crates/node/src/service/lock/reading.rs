@@ -1,10 +1,10 @@
 //! Reading: brings a shared order up to date. Any prefix can be named as a queue, so a large one
 //! is sorted in a pass.
 
+use dui_flow::passes::VISITS_HERE_MAX;
 use dui_kv::{Query, Store};
 
 use super::order::{Order, SharedOrder, places};
-use crate::limits::passes::VISITS_HERE_MAX;
 use crate::service::access::Service;
 use crate::service::error::Error;
 

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_flow::client_shares::Consumer;
 use dui_kv::{Auth, AuthError, Level, Rights};
 use prost::Message;
 
-use crate::limits::shares::Consumer;
 use crate::streams::Tunnel;
 
 /// A token file allows 64 prefixes of 256 bytes, which are sent as four keys each.

@@ -1,11 +1,11 @@
 //! Login: exchanges the name and the password of a user for a token.
 
+use dui_flow::client_shares::Consumer;
 use dui_kv::{AuthChange, AuthError, Level, Store};
 use prost::Message;
 
 use super::identity::Knowledge;
 use super::passwords::Source;
-use crate::limits::shares::Consumer;
 use crate::service::access::Service;
 use crate::service::error::Error;
 use crate::service::forward::method::Method;

@@ -10,10 +10,10 @@
 
 use std::sync::Arc;
 
+use dui_flow::client_shares::Consumer;
 use dui_kv::{Auth, AuthError, Change, Operation, Rights, Store, TxnRequest};
 
 use super::identity::Granted;
-use crate::limits::shares::Consumer;
 use crate::service::access::Service;
 use crate::service::error::Error;
 

@@ -11,12 +11,12 @@ use std::time::Duration;
 use bcrypt::{HashParts, Version};
 use dui_core::NodeId;
 use dui_core::mutex::lock;
+use dui_flow::client_shares::Consumer;
 use dui_kv::{AuthError, User};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::sleep;
 
-use crate::limits::shares::Consumer;
 use crate::service::error::Error;
 
 /// The cost of a new hash, as in etcd.

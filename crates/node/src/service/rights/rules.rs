@@ -3,10 +3,10 @@
 use std::sync::{Arc, RwLock, Weak};
 
 use dui_core::mutex::unpoisoned;
+use dui_flow::client_shares::Consumer;
 use dui_kv::Level;
 
 use super::identity::{Granted, Identity};
-use crate::limits::shares::Consumer;
 use crate::service::incident::{Cause, Incident};
 
 /// The API of this node: it has the token file, and it reports refusals.

@@ -1,6 +1,7 @@
 //! Holders: finds out whose leases these are. An id only confirms an [`Owner`], and does not name one.
 
-use crate::limits::shares::Consumer;
+use dui_flow::client_shares::Consumer;
+
 use crate::service::rights::owner::Owner;
 
 /// How many leases stand for all.

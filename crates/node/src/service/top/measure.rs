@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use dui_flow::client_shares::Consumer;
 use dui_kv::consul::SESSIONS_MAX;
 use dui_kv::usage::{largest_prefixes, session_count, some_sessions};
 use dui_kv::{KeySet, Store};
@@ -11,7 +12,6 @@ use super::pressure::{Pressure, ratio};
 use super::survey::{named, stored};
 use crate::handle::Handle;
 use crate::health::is_nearly_full;
-use crate::limits::shares::Consumer;
 use crate::service::rights::identity::Granted;
 
 impl Pressure {

@@ -1,7 +1,8 @@
 //! Pressure: the shared limits that are near, and who uses most of each. The health model shows it.
 
+use dui_flow::client_shares::Consumer;
+
 use super::rows::described;
-use crate::limits::shares::Consumer;
 
 /// The default is that of a node without a copy.
 #[derive(Clone, Debug, Default)]

@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use dui_core::NodeId;
+use dui_flow::client_shares::Consumer;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
-
-use crate::limits::shares::Consumer;
 
 /// The latest survey, and until when it counts.
 pub(crate) type Latest = Arc<Mutex<Option<(Instant, Top)>>>;

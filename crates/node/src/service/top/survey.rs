@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dui_core::{MemberState, Role};
+use dui_flow::client_shares::Consumer;
+use dui_flow::ledger::{OWN_HOST, Rates};
 use dui_kv::usage::{bytes_of, some_leases};
 use dui_kv::{Level, Store};
 use serde::{Deserialize, Serialize};
@@ -13,8 +15,6 @@ use tokio::time::Instant;
 use super::holders::{SAMPLES, holders};
 use super::rows::{Row, Top, described};
 use crate::handle::Handle;
-use crate::limits::ledger::{OWN_HOST, Rates};
-use crate::limits::shares::Consumer;
 use crate::query::QUERY_BYTES_MAX;
 use crate::service::access::Service;
 use crate::service::error::Error;

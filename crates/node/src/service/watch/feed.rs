@@ -8,6 +8,9 @@ use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use dui_core::mutex::lock;
+use dui_flow::budget::Budget;
+use dui_flow::client_shares::Consumer;
+use dui_flow::rounds::Rounds;
 use dui_kv::{KeySet, Store, WatchCreateRequest};
 use dui_managers::ids::ClusterId;
 use futures_util::future::BoxFuture;
@@ -17,9 +20,6 @@ use tokio::task::yield_now;
 use super::answer::Answer;
 use super::messages::RequestUnion;
 use super::streams::Streams;
-use crate::limits::budget::Budget;
-use crate::limits::rounds::Rounds;
-use crate::limits::shares::Consumer;
 use crate::service::error::Error;
 
 /// The watches of all clients of this node. A clone is cheap.

@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 use std::sync::Arc;
 
+use dui_flow::client_shares::{Consumer, Shares};
 use dui_kv::{Auth, Error, Events, KeySet, Keys, Store, WatchCreateRequest, Watches};
 use tokio::sync::Notify;
 
 use super::answer::Answer;
 use super::messages::RequestUnion;
-use crate::limits::shares::{Consumer, Shares};
 
 /// The error messages with which etcd refuses a new watch.
 const IS_DUPLICATE: &str = "mvcc: duplicate watch ID provided on the WatchStream";

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 type Ticket = (u64, u64);
 
 #[derive(Debug)]
-pub(super) struct FairQueue<Caller, T> {
+pub(crate) struct FairQueue<Caller, T> {
     /// The start of the request that was served last.
     now: u64,
     arrivals: u64,
@@ -40,7 +40,7 @@ impl<T> Line<T> {
 const IDLE_MAX: usize = 1_024;
 
 impl<Caller: Clone + Ord, T> FairQueue<Caller, T> {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             now: 0,
             arrivals: 0,
@@ -50,12 +50,12 @@ impl<Caller: Clone + Ord, T> FairQueue<Caller, T> {
         }
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.len
     }
 
     /// Returns the number for [`Self::cancel`].
-    pub(super) fn push(&mut self, caller: Caller, cost: u64, request: T) -> u64 {
+    pub(crate) fn push(&mut self, caller: Caller, cost: u64, request: T) -> u64 {
         if self.lines.len() > self.heads.len() + IDLE_MAX {
             self.lines.retain(|_, line| line.head().is_some());
         }
@@ -73,7 +73,7 @@ impl<Caller: Clone + Ord, T> FairQueue<Caller, T> {
     }
 
     /// The next request, with its cost.
-    pub(super) fn pop(&mut self) -> Option<(u64, T)> {
+    pub(crate) fn pop(&mut self) -> Option<(u64, T)> {
         let ((start, number), caller) = self.heads.pop_first()?;
         let line = self.lines.get_mut(&caller)?;
         let (cost, request) = line.requests.remove(&number)?;
@@ -83,7 +83,7 @@ impl<Caller: Clone + Ord, T> FairQueue<Caller, T> {
     }
 
     /// Withdraws a request, which then costs nothing. `None` if it was served.
-    pub(super) fn cancel(&mut self, caller: &Caller, number: u64) -> Option<T> {
+    pub(crate) fn cancel(&mut self, caller: &Caller, number: u64) -> Option<T> {
         let line = self.lines.get_mut(caller)?;
         let (_, request) = line.requests.remove(&number)?;
         let first = self.heads.remove(&(line.clock, number));

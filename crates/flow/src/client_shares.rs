@@ -1,4 +1,4 @@
-//! Shares: limits how much of a resource one client can use.
+//! Client shares: limits how much of a resource one client can use.
 //!
 //! A fixed limit per client would be too low if there is only one client, and too high if there are
 //! many clients. So the limit depends on the free amount. A client can use at most 15 times the
@@ -47,7 +47,8 @@ impl Consumer {
     }
 
     /// The clients on the host of a node that need no token there. No token has a colon.
-    pub(crate) fn on(node: NodeId) -> Self {
+    #[doc(hidden)]
+    pub fn on(node: NodeId) -> Self {
         Self::Named(format!("node:{node}").into())
     }
 
@@ -104,7 +105,8 @@ impl Shares {
     }
 
     /// How much this client uses.
-    pub(crate) fn of(&self, consumer: Option<&Consumer>) -> usize {
+    #[doc(hidden)]
+    pub fn of(&self, consumer: Option<&Consumer>) -> usize {
         let own = consumer.and_then(|it| self.by_consumer.get(it));
         own.copied().unwrap_or_default()
     }
@@ -133,7 +135,8 @@ impl Shares {
     }
 
     /// Adds `more` to the amount that this client uses, without checking the limits.
-    pub(crate) fn take_anyway(&mut self, consumer: Option<&Consumer>, more: usize) {
+    #[doc(hidden)]
+    pub fn take_anyway(&mut self, consumer: Option<&Consumer>, more: usize) {
         self.used += more;
         let Some(consumer) = consumer.filter(|_| more > 0) else {
             return;

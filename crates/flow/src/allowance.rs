@@ -6,22 +6,22 @@ use std::sync::{Arc, Mutex};
 use dui_core::mutex::lock;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::shares::Consumer;
+use crate::client_shares::Consumer;
 
 #[derive(Debug)]
-pub(crate) struct Allowance {
+pub struct Allowance {
     most: usize,
     clients: Mutex<HashMap<Consumer, Arc<Semaphore>>>,
 }
 
 impl Allowance {
-    pub(crate) fn new(most: usize) -> Self {
+    pub fn new(most: usize) -> Self {
         let clients = Mutex::default();
         Self { most, clients }
     }
 
     /// Waits until `client` may have `amount` more. The node itself has no limit.
-    pub(crate) async fn take(
+    pub async fn take(
         &self,
         client: Option<&Consumer>,
         amount: usize,

@@ -9,23 +9,23 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{self, Stream, StreamExt};
 use tokio::task::{JoinSet, yield_now};
 
-use super::shares::Consumer;
-use super::turns::Turns;
+use crate::client_shares::Consumer;
+use crate::turns::Turns;
 
 /// So many messages or leases without a pause are one step.
-pub(crate) const STEP_ITEMS: usize = 256;
+pub const STEP_ITEMS: usize = 256;
 
 /// Clones share the turns.
 #[derive(Clone, Debug)]
-pub(crate) struct Rounds(Turns);
+pub struct Rounds(Turns);
 
 impl Rounds {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self(Turns::new(1))
     }
 
     /// Waits for a round in which `client` may take a step. Safe to cancel.
-    pub(crate) async fn next(self, client: Option<Consumer>) {
+    pub async fn next(self, client: Option<Consumer>) {
         // A task of its own passes the turn on, even if a slow client keeps its stream from running.
         let mut round = JoinSet::new();
         round.spawn(async move {
@@ -36,7 +36,7 @@ impl Rounds {
     }
 
     /// Passes `messages` on, and waits for a round after each step.
-    pub(super) fn pace<S: Stream + Unpin>(
+    pub(crate) fn pace<S: Stream + Unpin>(
         self,
         client: Option<Consumer>,
         mut messages: S,

@@ -10,10 +10,10 @@ use dui_core::mutex::lock;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::shares::Consumer;
+use crate::client_shares::Consumer;
 
 /// Costs are roughly microseconds. Each request costs this much, besides its bytes and keys.
-pub(crate) const REQUEST_COST: u64 = 32;
+pub const REQUEST_COST: u64 = 32;
 /// Rates cover the present period, and the one before.
 const PERIOD: Duration = Duration::from_secs(5);
 /// With this many clients in a period, the cheaper half of them is forgotten.
@@ -21,28 +21,28 @@ const CLIENTS_MAX: usize = 1_024;
 /// A node passes about this many bytes on in a microsecond.
 const BYTES_PER_COST: u64 = 256;
 /// The row of the clients that have no limits of their own: those on this host, without a token.
-pub(crate) const OWN_HOST: Consumer = Consumer::Host(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST));
+pub const OWN_HOST: Consumer = Consumer::Host(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST));
 
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Counts {
+pub struct Counts {
     requests: u64,
     bytes: u64,
     /// Roughly microseconds.
-    pub(crate) cost: u64,
+    pub cost: u64,
     refusals: u64,
 }
 
 /// The same as [`Counts`], for each second.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Rates {
-    pub(crate) requests: f32,
-    pub(crate) bytes: f32,
-    pub(crate) cost: f32,
-    pub(crate) refusals: f32,
+pub struct Rates {
+    pub requests: f32,
+    pub bytes: f32,
+    pub cost: f32,
+    pub refusals: f32,
 }
 
 #[derive(Debug)]
-pub(crate) struct Ledger {
+pub struct Ledger {
     opened: Instant,
     periods: Mutex<Periods>,
 }
@@ -62,7 +62,7 @@ impl Counts {
 }
 
 impl Ledger {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             opened: Instant::now(),
             periods: Mutex::default(),
@@ -70,7 +70,7 @@ impl Ledger {
     }
 
     /// Counts an answered request of `client`, with the bytes of both directions.
-    pub(super) fn note_request(&self, client: Option<&Consumer>, bytes: usize, is_refused: bool) {
+    pub(crate) fn note_request(&self, client: Option<&Consumer>, bytes: usize, is_refused: bool) {
         self.note(client, |it| {
             it.requests += 1;
             it.refusals += u64::from(is_refused);
@@ -80,16 +80,16 @@ impl Ledger {
     }
 
     /// Counts a later part of an answer.
-    pub(super) fn note_bytes(&self, client: Option<&Consumer>, bytes: usize) {
+    pub(crate) fn note_bytes(&self, client: Option<&Consumer>, bytes: usize) {
         self.note(client, |it| it.add_bytes(bytes));
     }
 
-    pub(crate) fn note(&self, client: Option<&Consumer>, count: impl FnOnce(&mut Counts)) {
+    pub fn note(&self, client: Option<&Consumer>, count: impl FnOnce(&mut Counts)) {
         let (now, client) = (self.opened.elapsed(), client.cloned().unwrap_or(OWN_HOST));
         count(lock(&self.periods).row(now, client));
     }
 
-    pub(crate) fn rates(&self) -> HashMap<Consumer, Rates> {
+    pub fn rates(&self) -> HashMap<Consumer, Rates> {
         lock(&self.periods).rates(self.opened.elapsed())
     }
 }

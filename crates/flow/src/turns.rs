@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex};
 use dui_core::mutex::lock;
 use tokio::sync::oneshot;
 
-use super::fair_queue::FairQueue;
-use super::shares::Consumer;
+use crate::client_shares::Consumer;
+use crate::fair_queue::FairQueue;
 
 /// Clones share the room.
 #[derive(Clone, Debug)]
@@ -43,7 +43,7 @@ impl<Caller: Clone + Ord> Turns<Caller> {
         })))
     }
 
-    pub(crate) fn waiting(&self) -> usize {
+    pub fn waiting(&self) -> usize {
         lock(&self.0).waiting.len()
     }
 
@@ -74,12 +74,12 @@ impl<Caller: Clone + Ord> Turns<Caller> {
 
 impl<Caller: Clone + Ord> Turn<Caller> {
     /// Whether no other work was in progress when this began.
-    pub(crate) fn is_alone(&self) -> bool {
+    pub fn is_alone(&self) -> bool {
         self.is_alone
     }
 
     /// Ends the turn. `resize` gets the room and whether requests wait, and returns the new room.
-    pub(crate) fn end(self, resize: impl FnOnce(u64, bool) -> u64) {
+    pub fn end(self, resize: impl FnOnce(u64, bool) -> u64) {
         let mut state = lock(&self.turns.0);
         state.room = resize(state.room, state.waiting.len() > 0);
     }

@@ -20,10 +20,10 @@ use dui_core::mutex::lock;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::admission::{Admission, Admitted, Bounds};
+use crate::connections::{Admission, Admitted, Bounds};
 
 /// The most open streams from one address. A node needs only a few.
-pub(crate) const PER_ADDRESS_MAX: usize = 64;
+pub const PER_ADDRESS_MAX: usize = 64;
 /// The most streams that have not proven the cluster key yet. Anybody can open them.
 const UNPROVEN_MAX: usize = 1_024;
 const RESERVE_MAX: usize = 256;
@@ -33,7 +33,7 @@ const REPORTED_FOR: Duration = Duration::from_secs(60);
 /// Why a node opens a link. Nodes send the numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
-pub(crate) enum Purpose {
+pub enum Purpose {
     /// An older node does not tell, so it may have leases.
     Untold = 0,
     /// The node has leases to renew.
@@ -45,15 +45,15 @@ pub(crate) enum Purpose {
 
 /// How full the port is.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Fill {
-    pub(crate) busy: usize,
-    pub(crate) total: usize,
+pub struct Fill {
+    pub busy: usize,
+    pub total: usize,
     /// Whether the port has lately refused a stream that its node needed.
-    pub(crate) has_refused: bool,
+    pub has_refused: bool,
 }
 
 #[derive(Debug)]
-pub(crate) struct PeerPort {
+pub struct PeerPort {
     admission: Admission,
     total: usize,
     unproven: AtomicUsize,
@@ -66,17 +66,17 @@ pub(crate) struct PeerPort {
 
 /// The place of a link.
 #[derive(Debug)]
-pub(crate) struct KeptLink {
+pub struct KeptLink {
     /// Tells the link to give way.
-    pub(crate) replaced: Notify,
+    pub replaced: Notify,
     _counted: Arc<()>,
 }
 
 /// Counts a stream until it has proven the cluster key.
-pub(crate) struct Unproven<'a>(&'a AtomicUsize);
+pub struct Unproven<'a>(&'a AtomicUsize);
 
 impl PeerPort {
-    pub(crate) fn new(total: usize) -> Self {
+    pub fn new(total: usize) -> Self {
         let bounds = Bounds {
             total,
             // Peers have no names.
@@ -95,7 +95,7 @@ impl PeerPort {
         }
     }
 
-    pub(crate) fn fill(&self) -> Fill {
+    pub fn fill(&self) -> Fill {
         Fill {
             busy: self.admission.busy(),
             total: self.total,
@@ -104,7 +104,7 @@ impl PeerPort {
     }
 
     /// Accepts a connection, if need be in place of one that is not busy.
-    pub(crate) fn admit(&self, from: IpAddr) -> Option<Admitted> {
+    pub fn admit(&self, from: IpAddr) -> Option<Admitted> {
         if self.unproven.load(Ordering::Relaxed) >= UNPROVEN_MAX {
             self.admission.make_room();
         }
@@ -119,13 +119,13 @@ impl PeerPort {
         self.admission.admit(from)
     }
 
-    pub(crate) fn unproven(&self) -> Unproven<'_> {
+    pub fn unproven(&self) -> Unproven<'_> {
         self.unproven.fetch_add(1, Ordering::Relaxed);
         Unproven(&self.unproven)
     }
 
     /// `None` if a busy stream may not stay as a link.
-    pub(crate) fn keep_link(&self, purpose: Purpose, is_of_manager: bool) -> Option<Arc<KeptLink>> {
+    pub fn keep_link(&self, purpose: Purpose, is_of_manager: bool) -> Option<Arc<KeptLink>> {
         let mut yielding = lock(&self.yielding);
         let reserve = (self.total / 5).min(RESERVE_MAX);
         // Both numbers include the new link.

@@ -2,7 +2,7 @@
 //! answers.
 //!
 //! All connections share one budget. The bodies of writes and the large answers each have a
-//! [`lane`](super::lane) of their own, in which requests wait their turn. So slow readers cannot
+//! [`memory_lane`](crate::memory_lane) of their own, in which requests wait their turn. So slow readers cannot
 //! hold up writes.
 //!
 //! *Accounts* count the rest: open requests with their small messages, and the requests of other
@@ -13,7 +13,7 @@
 //! other work can serve any valid request, even a request that is larger than the budget.
 //!
 //! Clients can use only a part of the budget, and a single client cannot use all of this
-//! part: see [`shares`](crate::limits::shares).
+//! part: see [`client_shares`](crate::client_shares).
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -23,10 +23,10 @@ use dui_core::mutex::lock;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-use crate::limits::lane::{Claim, Lane};
-use crate::limits::ledger::Ledger;
-use crate::limits::pass_turns::Passes;
-use crate::limits::shares::{Consumer, Full, Shares};
+use crate::client_shares::{Consumer, Full, Shares};
+use crate::ledger::Ledger;
+use crate::memory_lane::{Claim, Lane};
+use crate::pass_turns::Passes;
 
 /// The longest wait for a turn, for clients without a deadline of their own. A stalled transfer is
 /// ended sooner, so those who wait behind it are served.
@@ -159,7 +159,8 @@ impl Budget {
     }
 
     /// Creates an account for a request from another node, and for the answer.
-    pub(crate) fn call(&self) -> Account {
+    #[doc(hidden)]
+    pub fn call(&self) -> Account {
         self.account(self.0.bytes_max, None)
     }
 
@@ -185,11 +186,12 @@ impl Budget {
         self.ledger().note_bytes(client, bytes);
     }
 
-    pub(super) fn passes(&self) -> &Passes {
+    pub(crate) fn passes(&self) -> &Passes {
         &self.0.passes
     }
 
-    pub(crate) fn ledger(&self) -> &Ledger {
+    #[doc(hidden)]
+    pub fn ledger(&self) -> &Ledger {
         &self.0.ledger
     }
 

@@ -1,4 +1,4 @@
-//! Admission: limits the connections of a port, and selects a connection to close when a limit is
+//! Connections: limits the connections of a port, and selects a connection to close when a limit is
 //! reached.
 //!
 //! A port has a total limit and a limit per host. When a limit is reached, a new connection
@@ -12,7 +12,7 @@
 //!
 //! After a client has authenticated, its connections no longer count towards the limit per host.
 //! They count towards a limit per client name. The limit per name depends on the number of free
-//! connection slots (see [`shares`](crate::limits::shares)). A single client can use three quarters of all
+//! connection slots (see [`client_shares`](crate::client_shares)). A single client can use three quarters of all
 //! slots. A client above its limit can still replace idle connections of a client that has more
 //! connections. So the client that connected first has no advantage. A small reserve of connections
 //! is kept for new clients that still have to authenticate. An unauthenticated connection can
@@ -27,7 +27,7 @@ use dui_core::mutex::{lock, unpoisoned};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::limits::shares::{Consumer, may_take};
+use crate::client_shares::{Consumer, may_take};
 
 /// The limit for one authenticated client, as a multiple of the port's free connection slots. With
 /// the factor 3, a single client can use three quarters of all slots. This is enough for the
@@ -111,7 +111,8 @@ impl Admission {
     }
 
     /// The number of connections that no new one can replace.
-    pub(crate) fn busy(&self) -> usize {
+    #[doc(hidden)]
+    pub fn busy(&self) -> usize {
         self.0.busy.load(Ordering::Relaxed)
     }
 

@@ -7,12 +7,12 @@ use futures_util::Stream;
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
-use super::budget::Budget;
-use super::rounds::STEP_ITEMS;
-use super::shares::Consumer;
+use crate::budget::Budget;
+use crate::client_shares::Consumer;
+use crate::rounds::STEP_ITEMS;
 
 /// A query that visits at most this many versions runs on the caller's thread.
-pub(crate) const VISITS_HERE_MAX: usize = 1_000;
+pub const VISITS_HERE_MAX: usize = 1_000;
 
 impl Budget {
     /// Answers a query. A long one runs as a [`pass`](Self::pass).
@@ -23,7 +23,8 @@ impl Budget {
         self.read_for(None, store, query).await
     }
 
-    pub(crate) async fn read_for(
+    #[doc(hidden)]
+    pub async fn read_for(
         &self,
         client: Option<&Consumer>,
         store: Store,

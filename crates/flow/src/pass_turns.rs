@@ -1,24 +1,24 @@
 //! Pass turns: whose long pass over the entries may run.
 
-use super::allowance::Allowance;
-use super::rounds::Rounds;
-use super::turns::Turns;
+use crate::allowance::Allowance;
+use crate::rounds::Rounds;
+use crate::turns::Turns;
 
 /// How many passes run at a time. One client gets one less, because a pass can take seconds.
 const PASSES_MAX: usize = 4;
 
 #[derive(Debug)]
-pub(super) struct Passes {
-    pub(super) all: Turns,
-    pub(super) own: Allowance,
+pub(crate) struct Passes {
+    pub(crate) all: Turns,
+    pub(crate) own: Allowance,
     /// For long work that stays on its thread.
-    pub(super) streams: Rounds,
+    pub(crate) streams: Rounds,
     /// The same for renewals, which must not wait behind their client's watches.
-    pub(super) renewals: Rounds,
+    pub(crate) renewals: Rounds,
 }
 
 impl Passes {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             all: Turns::new(PASSES_MAX as u64),
             own: Allowance::new(PASSES_MAX - 1),

@@ -1,4 +1,4 @@
-//! Lane: memory for which requests wait their turn.
+//! Memory lane: memory for which requests wait their turn.
 //!
 //! One rule decides: a claim may grow if *the other claims* are within the limit. It follows that:
 //!
@@ -8,7 +8,7 @@
 //!   So requests that hold some memory and wait for more cannot deadlock.
 //!
 //! The same rule limits each client, whose limit is a multiple of the free memory (see
-//! [`shares`](super::shares)). A client at its limit does not hold up those who wait behind it.
+//! [`client_shares`](crate::client_shares)). A client at its limit does not hold up those who wait behind it.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -16,14 +16,14 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use dui_core::mutex::lock;
 use tokio::sync::oneshot;
 
-use super::shares::{Consumer, Shares};
+use crate::client_shares::{Consumer, Shares};
 
 /// A client may hold this many times the free memory, so three quarters of a lane if it is alone.
 /// The rest must have room for the claim by which the client can exceed its limit.
 const SHARE: usize = 3;
 
 #[derive(Debug)]
-pub(super) struct Lane {
+pub(crate) struct Lane {
     limit: usize,
     /// The total of `State::shares`, for readers that take no lock.
     used: AtomicUsize,
@@ -55,7 +55,7 @@ pub struct Claim {
 }
 
 impl Lane {
-    pub(super) fn new(limit: usize) -> Arc<Self> {
+    pub(crate) fn new(limit: usize) -> Arc<Self> {
         Arc::new(Self {
             limit,
             used: AtomicUsize::new(0),
@@ -63,11 +63,11 @@ impl Lane {
         })
     }
 
-    pub(super) fn used(&self) -> usize {
+    pub(crate) fn used(&self) -> usize {
         self.used.load(Relaxed)
     }
 
-    pub(super) fn claim(self: &Arc<Self>, consumer: Option<Consumer>) -> Claim {
+    pub(crate) fn claim(self: &Arc<Self>, consumer: Option<Consumer>) -> Claim {
         Claim {
             lane: self.clone(),
             consumer,
@@ -92,12 +92,12 @@ impl Claim {
         self.held.load(Relaxed)
     }
 
-    pub(super) fn consumer(&self) -> Option<&Consumer> {
+    pub(crate) fn consumer(&self) -> Option<&Consumer> {
         self.consumer.as_ref()
     }
 
     /// The bytes of all claims in this lane, and their limit.
-    pub(super) fn lane_bytes(&self) -> (usize, usize) {
+    pub(crate) fn lane_bytes(&self) -> (usize, usize) {
         (self.lane.used(), self.lane.limit)
     }
 
