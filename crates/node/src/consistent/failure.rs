@@ -5,6 +5,8 @@ use dui_core::NodeId;
 use dui_managers::manager::NotDone;
 use dui_raft::group::GroupError;
 
+use super::error::Error;
+
 /// Where the leader is: on this node or on another one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
@@ -45,14 +47,22 @@ impl Failure {
     }
 }
 
+#[doc(hidden)]
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Refused(error) => Self::Refused(error),
+            Error::NotLeader => Self::NotLeader,
+            Error::Unknown(why) => Self::Unknown(why),
+            Error::Unsupported(why) => Self::NoLeader(format!("{UNSUPPORTED}{why}")),
+            Error::Unavailable(_) | Error::NoTurn(_) => Self::NoLeader(error.to_string()),
+        }
+    }
+}
+
 impl From<GroupError> for Failure {
     fn from(error: GroupError) -> Self {
-        match error {
-            GroupError::NotLeader(_) => Self::NotLeader,
-            GroupError::Unknown(_) => Self::Unknown(error.to_string()),
-            GroupError::Unsupported { .. } => Self::NoLeader(format!("{UNSUPPORTED}{error}")),
-            _ => Self::NoLeader(error.to_string()),
-        }
+        Error::from(error).into()
     }
 }
 

@@ -5,19 +5,20 @@
 //! leader follows the [policy](super::policy): it expires leases, and compacts old history. When
 //! there is nothing to do, it waits.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dui_core::mutex::lock;
 use dui_kv::Change;
 use dui_raft::group::{Group, GroupError};
 use dui_raft::space::Admission;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
+use super::error::Error;
+use super::leader::{Leader, Term, entries_of};
 use super::policy::Next;
-use super::replica::{Lead, Replica, entries_of};
-use super::seen::Seen;
-use crate::clock;
-use crate::service::Error;
 
 /// The minimum interval between two checks for expired leases and old history. The interval applies
 /// only to checks that are caused by a change of the entries. It does not delay a check that is due
@@ -26,56 +27,133 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// If no majority has answered the leader for this long, leases stop expiring. This time is longer
 /// than the interval between the leader's heartbeats.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
+/// With nothing due, the upkeep looks again after this time.
+const REST_MAX: Duration = Duration::from_secs(24 * 3_600);
 
-/// Updates the replica with the current cluster and leader (`seen`). If this manager has just
-/// become the leader, also starts the leader's background task.
-pub(crate) fn see(replica: &Arc<Replica>, seen: Seen, group: Option<Arc<Group>>) {
-    replica.see(seen, |term| {
-        let group = group?;
-        let (replica, led) = (replica.clone(), group.clone());
-        let task = tokio::spawn(async move {
-            // This future is large. Box it, so that it needs no stack space in the caller.
-            if let Err(reason) = Box::pin(lead(replica, led, term)).await {
-                tracing::debug!(target: "dui", event = "entries_not_led", term, %reason);
-            }
-        });
-        Some(Lead::new(term, group, task.abort_handle()))
-    });
+/// What the shell knows about a term in which this manager leads.
+#[derive(Debug)]
+pub(crate) struct Leadership {
+    pub(crate) term: u64,
+    pub(crate) group: Arc<Group>,
+    /// Whether the manager misses a majority. The leader then takes no requests.
+    pub(crate) is_doubted: bool,
 }
 
-/// The leader's background task. The task ends when this manager no longer leads.
-async fn lead(replica: Arc<Replica>, group: Arc<Group>, term: u64) -> Result<(), GroupError> {
-    confirm(&group).await?;
-    let admission = replica.admission();
-    admission.begin();
-    if !replica.begin(term) {
-        return Ok(());
-    }
-    let mut changes = replica.changes();
-    let mut was_lowered = false;
-    loop {
-        await_majority(&replica, &group, SILENCE_MAX).await?;
-        let checked = Instant::now();
-        changes.mark_unchanged();
-        let now_ms = replica.now_ms();
-        // Drop the snapshot from `entries_of` at once. The entries are copy-on-write, so writes are
-        // slower while a snapshot exists.
-        let next = replica.next(&entries_of(&group), now_ms);
-        was_lowered = log_quota(admission, &group, was_lowered);
-        let next_ms = match (next, admission.due(&group)) {
-            (Next::Propose(change), _) | (_, Some(change)) => {
-                carry_out(&replica, &group, change).await?;
-                continue;
+impl Leader {
+    /// Tells whether this manager leads. A new term starts its upkeep, which calls `on_ready` when
+    /// [`Self::is_ready`] begins to hold.
+    pub(crate) fn see(
+        self: &Arc<Self>,
+        seen: Option<Leadership>,
+        on_ready: impl FnOnce() + Send + 'static,
+    ) {
+        let mut term = lock(&self.term);
+        match (&mut *term, seen) {
+            (None, None) => {}
+            (Some(term), Some(seen)) if term.number == seen.term => {
+                term.is_doubted = seen.is_doubted;
             }
-            (Next::Wait(next_ms), None) => next_ms,
-        };
-        let wait = |ms: u64| clock::mono() + Duration::from_millis(ms.saturating_sub(now_ms));
-        let next = clock::instant_of(next_ms.map(wait));
-        tokio::select! {
-            () = sleep_until(next) => {}
-            // The channel cannot be closed here, because the replica owns its sender.
-            _ = changes.changed() => sleep_until(next.min(checked + CHECK_EVERY)).await,
+            (_, seen) => {
+                lock(&self.clock).follow(self.shell.now());
+                *term = seen.map(|seen| self.start(seen, on_ready));
+            }
         }
+    }
+
+    fn start(self: &Arc<Self>, seen: Leadership, on_ready: impl FnOnce() + Send + 'static) -> Term {
+        let (_upkeep, ended) = oneshot::channel();
+        let (leader, group, term) = (self.clone(), seen.group.clone(), seen.term);
+        self.shell.spawn(Box::pin(async move {
+            tokio::select! {
+                biased;
+                _ = ended => {}
+                Err(reason) = leader.keep_up(&group, term, on_ready) => {
+                    tracing::debug!(target: "dui", event = "entries_not_led", term, %reason);
+                }
+            }
+        }));
+        Term {
+            number: term,
+            group: seen.group,
+            is_ready: false,
+            is_doubted: seen.is_doubted,
+            _upkeep,
+        }
+    }
+
+    /// Returns when this manager no longer leads.
+    async fn keep_up(
+        &self,
+        group: &Group,
+        term: u64,
+        on_ready: impl FnOnce(),
+    ) -> Result<Infallible, GroupError> {
+        confirm(group).await?;
+        let admission = &self.policy.admission;
+        admission.begin();
+        self.begin(term)?;
+        on_ready();
+        let mut was_lowered = false;
+        loop {
+            self.await_majority(group, SILENCE_MAX).await?;
+            let (checked, now_ms) = (Instant::now(), self.now_ms());
+            let next = self.policy.next(&entries_of(group), now_ms, &self.renewals);
+            was_lowered = log_quota(admission, group, was_lowered);
+            let next_ms = match (next, admission.due(group)) {
+                (Next::Propose(change), _) | (_, Some(change)) => {
+                    self.carry_out(group, change).await?;
+                    continue;
+                }
+                (Next::Wait(next_ms), None) => next_ms.unwrap_or(u64::MAX),
+            };
+            let rest = Duration::from_millis(next_ms.saturating_sub(now_ms));
+            let next = checked + rest.min(REST_MAX);
+            if timeout_at(next, self.changed.notified()).await.is_ok() {
+                sleep_until(next.min(checked + CHECK_EVERY)).await;
+            }
+        }
+    }
+
+    /// Allows writes in this term. Call this after all earlier commands are applied.
+    fn begin(&self, number: u64) -> Result<(), GroupError> {
+        let mut term = lock(&self.term);
+        let term = term.as_mut().filter(|it| it.number == number);
+        let term = term.ok_or(GroupError::NotLeader(None))?;
+        lock(&self.clock).lead(self.shell.now());
+        term.is_ready = true;
+        Ok(())
+    }
+
+    /// Writes a change that the leader itself has decided on. If the entries have changed in
+    /// the meantime, the store may refuse the change. That is not an error.
+    async fn carry_out(&self, group: &Group, change: Change) -> Result<(), GroupError> {
+        match self.propose(group, change, None).await {
+            Ok(_) | Err(Error::Refused(_)) => Ok(()),
+            // A manager must be upgraded first. Without the pause, the leader would retry at once.
+            Err(Error::Unsupported(_)) => {
+                sleep(CHECK_EVERY).await;
+                Ok(())
+            }
+            // The error does not prove that this manager has lost its leadership. The Raft library
+            // also refuses changes if no majority has answered the leader for an election timeout.
+            // So do not end the task, but wait until a majority answers.
+            Err(_) => self.await_majority(group, Duration::ZERO).await,
+        }
+    }
+
+    /// If no majority of the voters has answered for `silence_max` or longer, waits until a majority
+    /// answers. That time does not count towards the expiry of leases, because clients cannot renew
+    /// them in it.
+    async fn await_majority(&self, group: &Group, silence_max: Duration) -> Result<(), GroupError> {
+        let status = group.watch_status().status();
+        let silence = status.quorum_heard.filter(|_| status.voters.len() > 1);
+        let silence = silence.unwrap_or_default();
+        if silence >= silence_max {
+            let lost = self.shell.now().saturating_sub(silence);
+            confirm(group).await?;
+            lock(&self.clock).resume(lost, self.shell.now());
+        }
+        Ok(())
     }
 }
 
@@ -96,46 +174,6 @@ fn log_quota(admission: &Admission, group: &Group, was_lowered: bool) -> bool {
         return true;
     }
     was_lowered
-}
-
-/// Writes a change that the leader itself has decided on. If the entries have changed in
-/// the meantime, the store may refuse the change. That is not an error.
-pub(super) async fn carry_out(
-    replica: &Replica,
-    group: &Group,
-    change: Change,
-) -> Result<(), GroupError> {
-    match replica.propose(group, change, None).await {
-        Ok(_) | Err(Error::Refused(_)) => Ok(()),
-        // A manager must be upgraded first. Without the pause, the leader would retry at once.
-        Err(Error::Unsupported(_)) => {
-            sleep(CHECK_EVERY).await;
-            Ok(())
-        }
-        // The error does not prove that this manager has lost its leadership. The Raft library also
-        // refuses changes if no majority has answered the leader for an election timeout. So do not
-        // end the task, but wait until a majority answers.
-        Err(_) => await_majority(replica, group, Duration::ZERO).await,
-    }
-}
-
-/// If no majority of the voters has answered for `silence_max` or longer, waits until a majority
-/// answers. Otherwise, returns at once. The time without a majority does not count towards the
-/// expiry of leases, because clients cannot renew leases in this time.
-async fn await_majority(
-    replica: &Replica,
-    group: &Group,
-    silence_max: Duration,
-) -> Result<(), GroupError> {
-    let status = group.watch_status().status();
-    let began = clock::mono();
-    let silence = status.quorum_heard.filter(|_| status.voters.len() > 1);
-    let silence = silence.unwrap_or_default();
-    if silence >= silence_max {
-        confirm(group).await?;
-        replica.resume_after(silence + (clock::mono() - began));
-    }
-    Ok(())
 }
 
 /// Waits until a majority has confirmed that this manager leads.

@@ -10,9 +10,9 @@ use dui_flow::turns::{Turn, Turns};
 use tokio::sync::RwLock;
 use tokio::time::timeout;
 
+use super::error::Error;
 use super::room::{ROOM_MIN, Sizing};
-use crate::clock;
-use crate::service::{Error, Limit};
+use super::shell::Shell;
 
 /// A longer wait for a turn is a condition, for [`CROWDED_FOR`].
 const LONG_WAIT: Duration = Duration::from_secs(1);
@@ -22,7 +22,7 @@ const CROWDED_FOR: Duration = Duration::from_secs(5);
 type Line = (Option<Consumer>, bool);
 
 #[derive(Debug)]
-pub(crate) struct Writes {
+pub(super) struct WriteQueue {
     pub(super) turns: Turns<Line>,
     pub(super) sizing: Mutex<Sizing>,
     /// A change of users holds this alone.
@@ -30,7 +30,7 @@ pub(crate) struct Writes {
     crowded_until: Mutex<Mono>,
 }
 
-impl Writes {
+impl WriteQueue {
     pub(super) fn new() -> Self {
         Self {
             turns: Turns::new(ROOM_MIN),
@@ -40,37 +40,29 @@ impl Writes {
         }
     }
 
-    pub(crate) fn waiting(&self) -> usize {
-        self.turns.waiting()
-    }
-
     /// The holder of a lock needs a short log as much as a client that writes.
-    pub(super) fn note_renewal(&self, client: Option<Consumer>) {
-        lock(&self.sizing).note_client(clock::mono(), client);
+    pub(super) fn note_renewal(&self, now: Mono, client: Option<Consumer>) {
+        lock(&self.sizing).note_client(now, client);
     }
 
     /// Whether a write has just waited long for its turn.
-    pub(crate) fn is_crowded(&self) -> bool {
-        clock::mono() < *lock(&self.crowded_until)
+    pub(super) fn is_crowded(&self, now: Mono) -> bool {
+        now < *lock(&self.crowded_until)
     }
 
     pub(super) async fn turn(
         &self,
+        shell: &dyn Shell,
         line: Line,
         cost: u64,
         patience: Duration,
     ) -> Result<Turn<Line>, Error> {
-        let began = clock::mono();
+        let began = shell.now();
         let turn = timeout(patience, self.turns.take(line, cost)).await;
-        let now = clock::mono();
+        let now = shell.now();
         if now > began + LONG_WAIT {
             *lock(&self.crowded_until) = now + CROWDED_FOR;
         }
-        turn.map_err(|_| {
-            let why = format!(
-                "this write got no turn at the leader within {patience:.1?}, and has changed nothing: send fewer or cheaper writes at once, and see \"dui top\""
-            );
-            Error::Limited(Limit::Turn, why)
-        })
+        turn.map_err(|_| Error::NoTurn(patience))
     }
 }

@@ -4,16 +4,20 @@
 //! Most programs want the [service](crate::service), which works on any node.
 
 pub(crate) mod author;
+mod error;
 mod failure;
+mod leader;
 mod leading;
 mod lines;
 mod news;
 mod policy;
 mod reads;
+mod renew;
 mod renewals;
 mod replica;
 mod room;
 mod seen;
+mod shell;
 mod time;
 mod tuning;
 mod writes;
@@ -34,8 +38,8 @@ use crate::handle::Handle;
 pub use crate::query::CLIENT_URL_QUERY;
 use crate::rpc::Kind;
 pub use crate::streams::Tunnel;
+pub(crate) use error::Error as LeaderError;
 pub use failure::{Failure, Place};
-pub(crate) use leading::see;
 pub(crate) use news::follow_news;
 pub(crate) use policy::Policy;
 pub(crate) use replica::Replica;
@@ -258,7 +262,7 @@ impl Consistent {
 
     /// Returns the agreed time in ms. The managers use this time to decide when leases expire.
     pub fn now_ms(&self) -> u64 {
-        self.replica().now_ms()
+        self.replica().leader.now_ms()
     }
 
     /// Hands leadership over to another voter, and waits until that voter leads.

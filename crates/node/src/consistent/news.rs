@@ -41,7 +41,7 @@ pub(crate) async fn follow_news(
         // If the node has stopped, it knows no leader.
         let observed = observed.await.unwrap_or_default();
         let route = observed.news.as_ref().map(Route::of);
-        replica.see(Seen::of(route, &observed), |_| None);
+        replica.see(Seen::of(route, &observed), None);
         events.next_event().await;
     }
 }

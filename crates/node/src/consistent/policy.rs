@@ -4,7 +4,7 @@
 use dui_kv::{Change, Keep, LeaseIds, Store};
 use dui_raft::space::Admission;
 
-use super::renewals::Renewals;
+use super::renewals::RenewalQueue;
 
 /// The longest time between two log commands while there are leases, in ms. Each command contains
 /// the agreed time (the clock for leases). A restarted manager knows only the time in the last
@@ -50,7 +50,7 @@ impl Policy {
         Self { admission, keep }
     }
 
-    pub(super) fn next(&self, store: &Store, now_ms: u64, renewals: &Renewals) -> Next {
+    pub(super) fn next(&self, store: &Store, now_ms: u64, renewals: &RenewalQueue) -> Next {
         let keep = self.keep.as_ref();
         match store.due(now_ms, keep) {
             Some(Change::Expire(LeaseIds { ids })) => {
@@ -96,7 +96,7 @@ mod tests {
             store.apply(&Command { now_ms, change }).unwrap();
             store.clone()
         };
-        let renewals = Renewals::default();
+        let renewals = RenewalQueue::new();
         let next = |policy: &Policy, store: &Store, now_ms| policy.next(store, now_ms, &renewals);
         let policy = Policy::new(2 * GIB, false, true);
         assert_eq!(next(&policy, &Store::default(), 5_000), Next::Wait(None));
@@ -125,7 +125,7 @@ mod tests {
             store.apply(&Command { now_ms: 0, change }).unwrap();
         }
         let policy = Policy::new(2 * GIB, false, true);
-        let renewals = Renewals::default();
+        let renewals = RenewalQueue::new();
         let (_waits, _) = renewals.add(vec![7]);
         let expire = Change::Expire(LeaseIds { ids: vec![8] });
         let next = policy.next(&store, 30_000, &renewals);

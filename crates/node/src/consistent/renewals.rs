@@ -4,23 +4,36 @@
 //! each manager's disk would need a thousand syncs in this second.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use dui_core::mutex::lock;
+use dui_flow::allowance::Allowance;
+use dui_flow::turns::Turns;
 use dui_kv::LeaseTtl;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 
-use crate::service::Error;
+use super::error::Error;
 
 /// A command takes no further call when it has this many leases. They need 640 KiB.
-pub(super) const LEASES_MAX: usize = 65_536;
+const LEASES_MAX: usize = 65_536;
+/// So many renewals of one client can be under way. They are ahead of the others' requests.
+const OWN_MAX: usize = LEASES_MAX / 4;
+/// So many commands can be under way: those of 5 s. A renewal that had to wait for an earlier one
+/// would need one more sync of a slow disk.
+const BATCHES_MAX: usize = 250;
 
 /// The time to live of each lease of one call.
 pub(super) type Renewed = Result<Vec<i64>, Error>;
 
 /// The renewals that wait for the next command.
-#[derive(Debug, Default)]
-pub(super) struct Renewals(Mutex<Queue>);
+#[derive(Debug)]
+pub(super) struct RenewalQueue {
+    pub(super) own: Allowance,
+    /// Keeps a flood of renewals from delaying those of other clients.
+    pub(super) turns: Turns,
+    pub(super) batches: Arc<Semaphore>,
+    queue: Mutex<Queue>,
+}
 
 #[derive(Debug, Default)]
 struct Queue {
@@ -35,7 +48,16 @@ struct Queue {
 #[derive(Debug, Default)]
 pub(super) struct Batch(Vec<(Vec<i64>, oneshot::Sender<Renewed>)>);
 
-impl Renewals {
+impl RenewalQueue {
+    pub(super) fn new() -> Self {
+        Self {
+            own: Allowance::new(OWN_MAX),
+            turns: Turns::new(LEASES_MAX as u64),
+            batches: Semaphore::new(BATCHES_MAX).into(),
+            queue: Mutex::default(),
+        }
+    }
+
     /// Adds renewals. Returns `true` if the caller must start the task that writes
     /// the [batches](Self::next).
     pub(super) fn add(&self, leases: Vec<i64>) -> (oneshot::Receiver<Renewed>, bool) {
@@ -90,7 +112,7 @@ impl Renewals {
     }
 
     fn lock(&self) -> MutexGuard<'_, Queue> {
-        lock(&self.0)
+        lock(&self.queue)
     }
 }
 

@@ -1,130 +1,95 @@
 //! Replica: the state that this node keeps for the consistent entries.
 //!
-//! Every node has a replica, which tracks the current leader. On a voter, the replica also tracks
-//! the agreed time (the clock for leases). The entries themselves are stored in the voter's Raft
-//! group. On the leader, the replica also writes changes.
+//! Every node has a replica, which tracks the current leader. The entries themselves are stored in a
+//! voter's Raft group, and its [`Leader`] changes them.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use dui_core::NodeId;
-use dui_core::mutex::lock;
-use dui_flow::allowance::Allowance;
-use dui_flow::client_shares::Consumer;
-use dui_flow::turns::Turns;
-use dui_kv::{Body, Change, Header, LeaseIds, LeaseTtl, Response, Store};
-use dui_managers::state::Command;
-use dui_raft::group::{Group, GroupError};
-use dui_raft::space::Admission;
+use dui_core::{Mono, NodeId};
+use dui_kv::kind::Kind;
+use dui_kv::{Change, Header, LeaseTtl, Response, Store};
+use dui_raft::group::Group;
 use dui_raft::state_machine::KvObserver;
+use futures_util::future::BoxFuture;
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, watch};
-use tokio::task::AbortHandle;
+use tokio::sync::watch;
 
 use super::author::Author;
 use super::failure::{Failure, Place};
-use super::lines::Writes;
-use super::policy::{Next, Policy};
+use super::leader::Leader;
+use super::leading::Leadership;
+use super::policy::Policy;
 use super::reads::Reads;
-use super::renewals::{Batch, LEASES_MAX, Renewals};
 use super::seen::Seen;
-use super::time::AgreedTime;
+use super::shell::Shell;
 use super::tuning::Tuning;
+use super::writes::Writer;
 use crate::clock;
 use crate::service::Error;
-
-/// How long the leader collects lease renewals before it writes them in one command.
-const GATHER: Duration = Duration::from_millis(20);
-/// So many such commands can be under way: those of 5 s. A renewal that had to wait for an earlier
-/// one would need one more sync of a slow disk.
-const BATCHES_MAX: usize = 250;
-/// So many renewals of one client can be under way. They are ahead of the others' requests.
-const RENEWING_MAX: usize = LEASES_MAX / 4;
 
 /// The state that this node keeps for the consistent entries.
 #[derive(Debug)]
 pub(crate) struct Replica {
     pub(crate) me: NodeId,
-    policy: Policy,
+    pub(crate) leader: Arc<Leader>,
     /// The runtime of the node. Background tasks are spawned here, because the runtime of a caller
     /// may shut down before the node stops.
-    pub(super) runtime: Handle,
+    runtime: Handle,
     known: watch::Sender<Known>,
     changes: watch::Sender<()>,
-    time: Mutex<AgreedTime>,
-    renewals: Renewals,
-    /// Keeps a flood of renewals from delaying those of other clients.
-    renewers: Turns,
-    renewing: Allowance,
-    batches: Arc<Semaphore>,
     reads: Reads<Result<Store, Failure>>,
     follower_reads: Reads<Result<Store, Failure>>,
     /// How many reads this node has answered as a follower.
     pub(super) followed: AtomicU64,
     pub(super) leader_changes: AtomicU64,
     pub(crate) failed_writes: AtomicU64,
-    pub(crate) writes: Writes,
     pub(crate) tuning: Tuning,
+}
+
+/// The clocks of this machine, and the runtime of the node.
+#[derive(Debug)]
+struct System(Handle);
+
+impl Shell for System {
+    fn now(&self) -> Mono {
+        clock::mono()
+    }
+
+    fn wall_ms(&self) -> u64 {
+        clock::wall_ms()
+    }
+
+    fn spawn(&self, task: BoxFuture<'static, ()>) {
+        self.0.spawn(task);
+    }
 }
 
 #[derive(Debug, Default)]
 struct Known {
     seen: Seen,
     header: Option<Header>,
-    /// The current term of leadership; `None` while this manager does not lead.
-    lead: Option<Lead>,
     /// While there is no leader: when there last was one, or when the node started.
     led_at: Duration,
     /// The latest leader, also while there is none.
     last_leader: Option<NodeId>,
 }
 
-/// One term in which this manager leads.
-#[derive(Debug)]
-pub(super) struct Lead {
-    term: u64,
-    group: Arc<Group>,
-    /// The leader's background task, which expires leases and compacts old history.
-    task: AbortHandle,
-    /// Whether this leader has determined the agreed time (the clock for leases). Until then, the
-    /// leader must not write.
-    is_ready: bool,
-}
-
-impl Lead {
-    /// Begins a term. `task` is stopped when the term ends.
-    pub(super) fn new(term: u64, group: Arc<Group>, task: AbortHandle) -> Self {
-        Self {
-            term,
-            group,
-            task,
-            is_ready: false,
-        }
-    }
-}
-
-impl Drop for Lead {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
-}
-
 impl Known {
     /// Call this before each change that can take the leader away.
-    fn note_led(&mut self, me: NodeId) {
-        if self.place(me).is_some() {
+    fn note_led(&mut self, of: &Replica) {
+        if self.place(of).is_some() {
             self.led_at = clock::mono();
         }
     }
 
-    fn place(&self, me: NodeId) -> Option<Place> {
+    fn place(&self, of: &Replica) -> Option<Place> {
         let seen = &self.seen;
         let leader = seen.leader.filter(|_| seen.is_here && !seen.is_doubted)?;
-        match &self.lead {
-            _ if leader != me => Some(Place::There(leader)),
-            Some(lead) if lead.is_ready => Some(Place::Here),
-            _ => None,
+        match leader == of.me {
+            true => of.leader.is_ready().then_some(Place::Here),
+            false => Some(Place::There(leader)),
         }
     }
 }
@@ -134,24 +99,18 @@ impl Replica {
     pub(crate) fn new(me: NodeId, policy: Policy) -> Self {
         Self {
             me,
-            policy,
+            leader: Leader::new(policy, System(Handle::current())),
             runtime: Handle::current(),
             known: watch::Sender::new(Known {
                 led_at: clock::mono(),
                 ..Known::default()
             }),
             changes: watch::Sender::default(),
-            time: Mutex::default(),
-            renewals: Renewals::default(),
-            renewers: Turns::new(LEASES_MAX as u64),
-            renewing: Allowance::new(RENEWING_MAX),
-            batches: Semaphore::new(BATCHES_MAX).into(),
             reads: Reads::new(),
             follower_reads: Reads::new(),
             followed: AtomicU64::new(0),
             leader_changes: AtomicU64::new(0),
             failed_writes: AtomicU64::new(0),
-            writes: Writes::new(),
             tuning: Tuning::default(),
         }
     }
@@ -174,20 +133,15 @@ impl Replica {
         self.changes.subscribe()
     }
 
-    /// The current agreed time (the clock for leases), in ms.
-    pub(super) fn now_ms(&self) -> u64 {
-        self.time().now_ms(clock::mono())
-    }
-
     /// Returns where the leader is, or `None` if no leader can handle requests now.
     pub(crate) fn place(&self) -> Option<Place> {
-        self.known.borrow().place(self.me)
+        self.known.borrow().place(self)
     }
 
     /// How long this node has known no leader that can handle requests.
     pub(super) fn leaderless_for(&self) -> Duration {
         let known = self.known.borrow();
-        match known.place(self.me) {
+        match known.place(self) {
             Some(_) => Duration::ZERO,
             None => clock::mono().saturating_sub(known.led_at),
         }
@@ -200,7 +154,7 @@ impl Replica {
             let place = {
                 let known = updates.borrow_and_update();
                 let is_wanted = wanted.is_none() || known.seen.leader == wanted;
-                known.place(self.me).filter(|_| is_wanted)
+                known.place(self).filter(|_| is_wanted)
             };
             if let Some(place) = place {
                 return place;
@@ -213,7 +167,7 @@ impl Replica {
     /// Waits until this node knows a leader that differs from `last`.
     pub(crate) async fn other_leader(&self, last: Option<Place>) {
         let mut updates = self.known.subscribe();
-        let is_other = |known: &Known| known.place(self.me).is_some_and(|it| Some(it) != last);
+        let is_other = |known: &Known| known.place(self).is_some_and(|it| Some(it) != last);
         // The channel cannot be closed here, because the replica owns its sender.
         let _ = updates.wait_for(is_other).await;
     }
@@ -227,38 +181,26 @@ impl Replica {
     /// Waits until there is no leader.
     pub(super) async fn leaderless(&self) {
         let mut updates = self.known.subscribe();
-        let is_leaderless = |known: &Known| known.place(self.me).is_none();
+        let is_leaderless = |known: &Known| known.place(self).is_none();
         // The channel cannot be closed here, because the replica owns its sender.
         let _ = updates.wait_for(is_leaderless).await;
     }
 
-    /// Returns the leader's next maintenance action on the entries, such as expiring leases.
-    pub(super) fn next(&self, entries: &Store, now_ms: u64) -> Next {
-        self.policy.next(entries, now_ms, &self.renewals)
-    }
-
-    /// Whether this manager removes old history when it leads.
-    pub(crate) fn compacts(&self) -> bool {
-        self.policy.keep.is_some()
-    }
-
-    pub(super) fn admission(&self) -> &Admission {
-        &self.policy.admission
-    }
-
     // --- events ---
 
-    /// Stores the current cluster and leader (`seen`). If this manager has just become the leader,
-    /// calls `lead` with the term.
-    pub(super) fn see(&self, seen: Seen, lead: impl FnOnce(u64) -> Option<Lead>) {
+    /// Stores the current cluster and leader (`seen`). `group` is the Raft group of this manager.
+    pub(crate) fn see(&self, seen: Seen, group: Option<Arc<Group>>) {
         let mut copy_changed = false;
+        let waiters = self.known.clone();
         self.known.send_if_modified(|known| {
-            known.note_led(self.me);
-            let leads = seen.leads.then_some(seen.term);
-            if known.lead.as_ref().map(|lead| lead.term) != leads {
-                self.time().follow(clock::mono());
-                known.lead = leads.and_then(lead);
-            }
+            known.note_led(self);
+            let leadership = group.filter(|_| seen.leads).map(|group| Leadership {
+                term: seen.term,
+                group,
+                is_doubted: seen.is_doubted,
+            });
+            self.leader
+                .see(leadership, move || waiters.send_modify(|_| ()));
             if seen.leader.is_some() && seen.leader != known.last_leader {
                 known.last_leader = seen.leader;
                 self.leader_changes.fetch_add(1, Ordering::Relaxed);
@@ -293,36 +235,11 @@ impl Replica {
         self.known.send_if_modified(|known| {
             let is_new = known.seen.leader == Some(id) && known.seen.is_here != is_here;
             if is_new {
-                known.note_led(self.me);
+                known.note_led(self);
                 known.seen.is_here = is_here;
             }
             is_new
         });
-    }
-
-    /// Records the time at which this manager has received a message from a leader.
-    pub(crate) fn note_leader(&self) {
-        self.time().note_leader(clock::mono());
-    }
-
-    /// Allows this manager to write in this term. Call this after this manager has applied all
-    /// earlier commands. Returns `false` if the manager no longer leads.
-    pub(super) fn begin(&self, term: u64) -> bool {
-        self.known.send_if_modified(|known| match &mut known.lead {
-            Some(lead) if lead.term == term => {
-                self.time().lead(clock::mono());
-                lead.is_ready = true;
-                true
-            }
-            _ => false,
-        })
-    }
-
-    /// Sets the agreed time (the clock for leases) back by `silence`, the period in which no
-    /// majority answered this leader. Called when a majority answers again.
-    pub(super) fn resume_after(&self, silence: Duration) {
-        let now = clock::mono();
-        self.time().resume(now.saturating_sub(silence), now);
     }
 
     /// Records that this manager neither leads nor votes. Called when its Raft group has stopped.
@@ -333,11 +250,12 @@ impl Replica {
             votes: false,
             ..seen
         };
-        self.see(alone, |_| None);
+        self.see(alone, None);
     }
 
     /// Forgets the leader, and notifies all watchers. Called when the node has stopped.
     pub(crate) fn stop(&self) {
+        self.leader.see(None, || ());
         self.known.send_replace(Known::default());
         self.changes.send_replace(());
     }
@@ -363,35 +281,48 @@ impl Replica {
 
     // --- commands that only a leader carries out ---
 
-    /// The same as [`Self::write`], but ignores the limit for uncommitted changes. The
-    /// leader uses this for its own changes.
-    pub(super) async fn propose(
+    /// Writes a change, and waits until this manager has applied it.
+    pub(crate) async fn write(&self, change: Change) -> Result<Response, Error> {
+        self.write_if(change, |_, _| Ok(())).await
+    }
+
+    /// Like [`Self::write_for`], for the node itself.
+    pub(crate) async fn write_if(
         &self,
-        group: &Group,
         change: Change,
-        author: Option<Author>,
+        permit: impl FnOnce(&Store, &mut Change) -> Result<(), Error>,
     ) -> Result<Response, Error> {
-        let caller =
-            || author.map_or_else(String::new, |it| it.text(&group.agreed().borrow().state));
-        let change = group.version().stamp(change, clock::wall_ms(), caller);
-        let command = dui_kv::Command {
-            now_ms: self.now_ms(),
-            change: Some(change),
+        let author = Author {
+            name: None,
+            is_user: false,
+            address: None,
+            node: self.me,
         };
-        let outcome = group.write(Command::Kv(command)).await?;
-        let response = outcome.kv.ok_or_else(|| {
-            Failure::Unknown("the managers' log has answered another command".into())
-        })?;
-        Ok(response?)
+        let permit = |store: &Store, change: &mut Change| Ok((author, permit(store, change)?));
+        self.write_for(Writer::default(), change, permit).await
+    }
+
+    /// [`Leader::write`], for a change within the limits of this node.
+    pub(crate) async fn write_for<Kept: Send + 'static>(
+        &self,
+        writer: Writer<'_>,
+        change: Change,
+        permit: impl FnOnce(&Store, &mut Change) -> Result<(Author, Kept), Error>,
+    ) -> Result<Response, Error> {
+        // A client cannot make the others by itself: the service refuses each write without a key.
+        if matches!(change.kind(), Kind::Plain | Kind::Stamped(_)) {
+            change.check_within(self.tuning.limits())?;
+        }
+        self.leader.write(writer, change, permit).await
     }
 
     /// Reads the entries. The result contains all changes that were complete before this call.
     pub(super) async fn read(&self) -> Result<Store, Failure> {
         // Fail early if this manager no longer leads. Otherwise, the read would first wait until
         // the current leadership check has ended, and that check may take a long time.
-        self.led_group()?;
+        self.leader.led_group()?;
         let read = || async {
-            let group = self.led_group()?;
+            let group = self.leader.led_group()?;
             group.confirm().await?;
             group.entries().ok_or(Failure::NotLeader)
         };
@@ -399,101 +330,19 @@ impl Replica {
     }
 
     /// Renews a lease.
-    pub(super) async fn keep_alive(self: &Arc<Self>, id: i64) -> Result<LeaseTtl, Error> {
-        let ttl = self
-            .keep_all_alive(None, vec![id])
-            .await?
-            .pop()
-            .unwrap_or(0);
+    pub(super) async fn keep_alive(&self, id: i64) -> Result<LeaseTtl, Error> {
+        let ttl = self.leader.renew(None, vec![id]).await?.pop().unwrap_or(0);
         Ok(LeaseTtl { id, ttl })
-    }
-
-    /// Renews leases, and returns the time to live of each.
-    pub(crate) async fn keep_all_alive(
-        self: &Arc<Self>,
-        client: Option<Consumer>,
-        leases: Vec<i64>,
-    ) -> Result<Vec<i64>, Error> {
-        if leases.is_empty() {
-            return Ok(leases);
-        }
-        self.led_group()?;
-        self.writes.note_renewal(client.clone());
-        let _own = self.renewing.take(client.as_ref(), leases.len()).await;
-        let _turn = self.renewers.take(client, leases.len() as u64).await;
-        let (renewed, is_first) = self.renewals.add(leases);
-        if is_first {
-            self.runtime.spawn(self.clone().renew());
-        }
-        // The task that writes the renewals always sends a result. So the channel closes only if
-        // the node stops.
-        renewed.await.unwrap_or(Err(Error::NotLeader))
-    }
-
-    /// Writes batches of renewals to the log, until no more renewals wait.
-    async fn renew(self: Arc<Self>) {
-        loop {
-            tokio::time::sleep(GATHER).await;
-            let place = self.batches.clone().acquire_owned().await;
-            let Some(batch) = self.renewals.next() else {
-                return;
-            };
-            let replica = self.clone();
-            tokio::spawn(async move {
-                replica.write_batch(batch).await;
-                drop(place);
-            });
-        }
-    }
-
-    async fn write_batch(&self, batch: Batch) {
-        let renew = Change::KeepAlive(LeaseIds {
-            ids: batch.leases(),
-        });
-        // Renewals ignore the limit for uncommitted changes. Otherwise, leases could
-        // expire while large changes are being written.
-        let written = match self.led_group() {
-            Ok(group) => self.propose(&group, renew, None).await,
-            Err(failure) => Err(failure.into()),
-        };
-        self.renewals.end(&batch);
-        batch.answer(written.map(|response| match response.body {
-            Body::Leases(leases) => leases,
-            _ => Vec::new(),
-        }));
-    }
-
-    /// Returns the Raft group if this manager leads it and can accept requests. Otherwise, returns
-    /// an error.
-    pub(super) fn led_group(&self) -> Result<Arc<Group>, Failure> {
-        let known = self.known.borrow();
-        let lead = known.lead.as_ref().filter(|lead| lead.is_ready);
-        let lead = lead.ok_or(Failure::NotLeader)?;
-        match known.seen.is_doubted {
-            false => Ok(lead.group.clone()),
-            // Refuse the request. If a leader without a majority accepted changes, its log would
-            // grow without a limit.
-            true => Err(GroupError::NoMajority.into()),
-        }
-    }
-
-    fn time(&self) -> MutexGuard<'_, AgreedTime> {
-        lock(&self.time)
     }
 }
 
 impl KvObserver for Replica {
     fn applied(&self, agreed_ms: u64, is_visible: bool) {
-        self.time().applied(agreed_ms, clock::mono());
+        self.leader.applied(agreed_ms, is_visible);
         if is_visible {
             self.changes.send_replace(());
         }
     }
-}
-
-/// The entries of a group that this manager leads, with all changes that it has applied.
-pub(super) fn entries_of(group: &Group) -> Store {
-    group.agreed().borrow().state.kv().clone()
 }
 
 /// Converts a node id to the id that etcd clients see. Ids in etcd have only 64 bits.

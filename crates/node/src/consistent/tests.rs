@@ -63,11 +63,7 @@ async fn leader() -> (Arc<Replica>, Group) {
     while !watch.status().leads {
         assert!(watch.changed().await, "the group runs");
     }
-    see(
-        &replica,
-        led_by(ANN, watch.status().term),
-        Some(group.clone().into()),
-    );
+    replica.see(led_by(ANN, watch.status().term), Some(group.clone().into()));
     let place = timeout(PATIENCE, replica.leader(None)).await.unwrap();
     assert_eq!(place, Place::Here);
     (replica, group)
@@ -108,9 +104,9 @@ async fn the_wait_for_another_leader_ends_with_the_news_of_one() {
     let cy = NodeId(3 << 64);
     let has_other = || is_ready(replica.other_leader(Some(Place::There(BO))));
     assert!(!has_other());
-    see(&replica, led_by(BO, 1), None);
+    replica.see(led_by(BO, 1), None);
     assert!(!has_other());
-    see(&replica, led_by(cy, 2), None);
+    replica.see(led_by(cy, 2), None);
     assert!(has_other());
 }
 
@@ -183,7 +179,11 @@ async fn calls_that_keep_leases_alive_at_the_same_time_share_a_record() {
 async fn a_renewal_does_not_wait_behind_large_changes() {
     let (replica, group) = leader().await;
     grant(&replica, 7).await;
-    let _room = replica.writes.turns.take((None, false), 1 << 30).await;
+    // Nobody polls these writes again, so they keep their turns.
+    let large = || Box::pin(replica.write(put(&"k".repeat(1 << 20), 0)));
+    let mut stuck = [Box::pin(replica.write(put("a", 0))), large(), large()];
+    assert!(stuck.iter_mut().all(|it| !is_ready(it)));
+    assert_eq!(replica.leader.waiting(), 1);
     let renewed = timeout(PATIENCE, replica.keep_alive(7)).await;
     assert_eq!(renewed.unwrap(), Ok(LeaseTtl { id: 7, ttl: 2 }));
     replica.stop();
@@ -212,22 +212,31 @@ async fn leases_are_renewed_after_the_runtime_of_a_caller_has_ended() {
 async fn a_leader_goes_on_after_a_moment_without_a_majority() {
     let pair = Pair::start().await;
     pair.follower.set_campaigning(false);
+    let (replica, leader) = (replica(), &pair.leader);
+    leader.observe(replica.clone());
+    let status = || leader.watch_status().status();
+    replica.see(led_by(ANN, status().term), Some(leader.clone().into()));
+    timeout(PATIENCE, replica.leader(None)).await.unwrap();
+    grant(&replica, 7).await;
     pair.cut();
-    let leader = &pair.leader;
-    let heard = || leader.watch_status().status().quorum_heard;
     let silence = async {
-        while heard().is_none_or(|ago| ago <= leader.election_timeout()) {
+        while status()
+            .quorum_heard
+            .is_none_or(|ago| ago < Duration::from_secs(3))
+        {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
     timeout(PATIENCE, silence).await.unwrap();
-    let replica = replica();
-    // The leader has no majority, so the Raft library refuses this change. `carry_out` must wait
-    // until the network is healed, and must not return an error.
-    let writing = leading::carry_out(&replica, leader, put("a", 0));
-    let healing = async { pair.heal() };
-    let (written, ()) = tokio::join!(writing, healing);
-    written.unwrap();
+    pair.heal();
+    let mut changes = replica.changes();
+    let expiry = async {
+        while leader.entries().unwrap().leases().next().is_some() {
+            changes.changed().await.unwrap();
+        }
+    };
+    timeout(PATIENCE, expiry).await.unwrap();
+    replica.stop();
     pair.stop().await;
 }
 
@@ -251,10 +260,10 @@ async fn a_leader_without_a_majority_takes_no_changes() {
         is_doubted: true,
         ..led_by(ANN, term)
     };
-    see(&replica, doubted, Some(group.clone().into()));
+    replica.see(doubted, Some(group.clone().into()));
     let refused = replica.write(put("a", 0)).await;
     assert!(matches!(refused, Err(Error::NoLeader(_))), "{refused:?}");
-    see(&replica, led_by(ANN, term), Some(group.clone().into()));
+    replica.see(led_by(ANN, term), Some(group.clone().into()));
     replica.write(put("a", 0)).await.unwrap();
     replica.stop();
     group.stop().await;
@@ -273,10 +282,10 @@ async fn a_leader_that_hands_over_to_itself_goes_on() {
 async fn a_node_follows_the_leader_and_reports_no_earlier_term() {
     let replica = replica();
     assert_eq!(replica.header(), None);
-    see(&replica, led_by(BO, 5), None);
+    replica.see(led_by(BO, 5), None);
     assert_eq!(replica.leader(None).await, Place::There(BO));
     assert_eq!(replica.write(put("a", 0)).await, Err(Error::NotLeader));
-    see(&replica, led_by(BO, 4), None);
+    replica.see(led_by(BO, 4), None);
     let header = Header {
         cluster_id: 7,
         member_id: 1,

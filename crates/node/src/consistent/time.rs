@@ -14,7 +14,7 @@ use super::policy::TIME_EVERY_MS;
 /// This manager's estimate of the agreed time (the clock for leases). In all methods, `now` is the
 /// time of this machine's monotonic clock, which keeps running while the machine sleeps.
 #[derive(Debug, Default)]
-pub(super) struct AgreedTime {
+pub(super) struct LeaseClock {
     clock: Clock,
     /// The agreed time in the last command that this manager has applied, plus the time that has
     /// passed since it applied the command.
@@ -26,7 +26,7 @@ pub(super) struct AgreedTime {
     agreed: Duration,
 }
 
-impl AgreedTime {
+impl LeaseClock {
     /// The agreed time (the clock for leases) at the moment `now`, in ms.
     pub(super) fn now_ms(&self, now: Duration) -> u64 {
         self.clock.now_ms(now)
@@ -88,7 +88,7 @@ mod tests {
     #[test]
     fn the_time_without_a_leader_or_a_majority_does_not_count() {
         let second = Duration::from_secs;
-        let mut time = AgreedTime::default();
+        let mut time = LeaseClock::default();
         time.applied(50_000, second(7));
         time.note_leader(second(9));
         time.lead(second(12));
@@ -109,7 +109,7 @@ mod tests {
     #[test]
     fn a_leader_that_was_replaced_unnoticed_goes_on_from_the_time_of_the_other() {
         let second = Duration::from_secs;
-        let mut time = AgreedTime::default();
+        let mut time = LeaseClock::default();
         time.applied(50_000, second(7));
         time.note_leader(second(7));
         time.lead(second(7));
@@ -121,7 +121,7 @@ mod tests {
     #[test]
     fn the_time_of_a_leader_without_a_majority_hardly_counts() {
         let second = Duration::from_secs;
-        let mut time = AgreedTime::default();
+        let mut time = LeaseClock::default();
         time.applied(50_000, second(7));
         time.note_leader(second(7_000));
         time.lead(second(7_001));

@@ -7,16 +7,14 @@ use dui_core::mutex::lock;
 use dui_flow::client_shares::Consumer;
 use dui_flow::ledger::{Ledger, REQUEST_COST};
 use dui_flow::turns::Turn;
-use dui_kv::kind::Kind;
 use dui_kv::{Change, Response, Store};
 use futures_util::future::BoxFuture;
-use tokio::runtime::Handle;
 
 use super::author::Author;
-use super::replica::{Replica, entries_of};
+use super::error::Error;
+use super::leader::{Leader, entries_of};
 use super::room::{BYTES_PER_COST, ROOM_MAX, Written};
-use crate::clock;
-use crate::service::Error;
+use super::shell::Shell;
 
 /// For whom a change is written. The default is the node itself.
 #[derive(Default)]
@@ -27,31 +25,11 @@ pub(crate) struct Writer<'a> {
     pub(crate) ledger: Option<&'a Ledger>,
 }
 
-impl Replica {
-    /// Writes a change, and waits until this manager has applied it.
-    pub(crate) async fn write(self: &Arc<Self>, change: Change) -> Result<Response, Error> {
-        self.write_if(change, |_, _| Ok(())).await
-    }
-
-    /// Like [`Self::write_for`], for the node itself.
-    pub(crate) async fn write_if(
-        self: &Arc<Self>,
-        change: Change,
-        permit: impl FnOnce(&Store, &mut Change) -> Result<(), Error>,
-    ) -> Result<Response, Error> {
-        let author = Author {
-            name: None,
-            is_user: false,
-            address: None,
-            node: self.me,
-        };
-        let permit = |store: &Store, change: &mut Change| Ok((author, permit(store, change)?));
-        self.write_for(Writer::default(), change, permit).await
-    }
-
-    /// Like [`Self::write`], if `permit` agrees. It sees the users as they are at the change's place
-    /// in the log. It returns the caller, and what is kept until the change is applied.
-    pub(crate) async fn write_for<Kept: Send + 'static>(
+impl Leader {
+    /// Writes a change if `permit` agrees, and waits until this manager has applied it. `permit` sees
+    /// the users as they are at the change's place in the log. It returns the caller, and what is
+    /// kept until the change is applied.
+    pub(crate) async fn write<Kept: Send + 'static, E: From<Error>>(
         self: &Arc<Self>,
         Writer {
             client,
@@ -59,12 +37,8 @@ impl Replica {
             ledger,
         }: Writer<'_>,
         mut change: Change,
-        permit: impl FnOnce(&Store, &mut Change) -> Result<(Author, Kept), Error>,
-    ) -> Result<Response, Error> {
-        // A client cannot make the others by itself: the service refuses each write without a key.
-        if matches!(change.kind(), Kind::Plain | Kind::Stamped(_)) {
-            change.check_within(self.tuning.limits())?;
-        }
+        permit: impl FnOnce(&Store, &mut Change) -> Result<(Author, Kept), E>,
+    ) -> Result<Response, E> {
         let (group, writes) = (self.led_group()?, &self.writes);
         let visits = group.agreed().borrow().state.kv().cost_of(&change) as u64;
         let cost =
@@ -76,7 +50,7 @@ impl Replica {
         } else {
             let line = (client.clone(), is_urgent(&change));
             let turn = writes
-                .turn(line, cost, patience.unwrap_or(Duration::MAX))
+                .turn(&*self.shell, line, cost, patience.unwrap_or(Duration::MAX))
                 .await?;
             _beside = writes.users.read().await;
             Some(turn)
@@ -89,18 +63,22 @@ impl Replica {
             tokio::task::yield_now().await;
         }
         let (author, kept) = permit(&entries_of(&group), &mut change)?;
-        let admitting = self.admission().admit(&group, &change, || self.now_ms());
-        let _space = admitting.await?.ok_or(dui_kv::Error::NoSpace)?;
+        let admitting = self
+            .policy
+            .admission
+            .admit(&group, &change, || self.now_ms());
+        let space = admitting.await.map_err(Error::from)?;
+        let _space = space.ok_or(Error::Refused(dui_kv::Error::NoSpace))?;
         if let Some(ledger) = ledger {
             ledger.note(client.as_ref(), |it| it.cost += cost);
         }
-        let replica = self.clone();
+        let leader = self.clone();
         let writing = async move {
-            let began = clock::mono();
-            let response = replica.propose(&group, change, Some(author)).await;
+            let began = leader.shell.now();
+            let response = leader.propose(&group, change, Some(author)).await;
             drop(kept);
             if let (Some(turn), Ok(_) | Err(Error::Refused(_))) = (turn, &response) {
-                let (now, sizing) = (clock::mono(), &replica.writes.sizing);
+                let (now, sizing) = (leader.shell.now(), &leader.writes.sizing);
                 let took = now.saturating_sub(began);
                 let written = Written {
                     client,
@@ -112,23 +90,23 @@ impl Replica {
             }
             response
         };
-        let mut unfinished = Unfinished(&self.runtime, None);
+        let mut unfinished = Unfinished(&*self.shell, None);
         let response = unfinished.1.insert(Box::pin(writing)).await;
         unfinished.1 = None;
-        response
+        Ok(response?)
     }
 }
 
 /// A write in the log keeps its turn and its share even if its client gives up.
 struct Unfinished<'a>(
-    &'a Handle,
+    &'a dyn Shell,
     Option<BoxFuture<'static, Result<Response, Error>>>,
 );
 
 impl Drop for Unfinished<'_> {
     fn drop(&mut self) {
         if let Some(writing) = self.1.take() {
-            self.0.spawn(writing);
+            self.0.spawn(Box::pin(async { _ = writing.await }));
         }
     }
 }

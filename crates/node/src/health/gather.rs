@@ -89,7 +89,7 @@ impl Handle {
     /// How much is in use of the limits that all clients share.
     #[doc(hidden)]
     pub fn gauges(&self) -> Gauges {
-        let waiting = self.managers.replica.writes.waiting();
+        let waiting = self.managers.replica.leader.waiting();
         self.monitor.notes().pressure.gauges(waiting)
     }
 

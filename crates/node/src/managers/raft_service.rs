@@ -51,7 +51,7 @@ impl Service for RaftService {
                 Ok(Some(call)) => match group_of(&managers, &call).await {
                     Some(group) => {
                         if let Some(dui_raft::rpc::Request::Append(_)) = call.request() {
-                            managers.replica.note_leader();
+                            managers.replica.leader.note_leader();
                         }
                         Some(group.serve(from, call).await)
                     }

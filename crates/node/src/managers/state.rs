@@ -20,7 +20,7 @@ use dui_raft::repair::LogFault;
 use tokio::sync::{mpsc, oneshot};
 
 use super::view_history::ViewHistory;
-use crate::consistent::{self, Replica, Seen};
+use crate::consistent::{Replica, Seen};
 
 /// The maximum number of queued messages for the manager's main task.
 const INPUTS_MAX: usize = 256;
@@ -215,7 +215,7 @@ impl ManagersState {
     /// Publishes the current state of `manager` to the other parts of the node. `is_trusted` says
     /// whether this node follows the cluster in its leader news.
     pub(super) fn show(&self, manager: &Manager, seen: Seen, is_trusted: bool) {
-        consistent::see(&self.replica, seen.with(manager), self.group());
+        self.replica.see(seen.with(manager), self.group());
         let doubt = manager.doubts() || !is_trusted;
         self.doubt.store(doubt, Ordering::Relaxed);
         *lock(&self.copies) = Copies {

@@ -3,7 +3,7 @@
 use dui_kv::AuthError;
 use dui_raft::group::GroupError;
 
-use crate::consistent::Failure;
+use crate::consistent::{Failure, LeaderError};
 
 /// Why a request failed. Nothing has changed, unless [`Self::may_be_done`] holds.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -248,12 +248,20 @@ impl From<Failure> for Error {
     }
 }
 
-impl From<GroupError> for Error {
-    fn from(error: GroupError) -> Self {
+#[doc(hidden)]
+impl From<LeaderError> for Error {
+    fn from(error: LeaderError) -> Self {
         match error {
-            GroupError::Unsupported { .. } => Self::Unsupported(Failure::from(error).to_string()),
+            LeaderError::Unsupported(_) => Self::Unsupported(Failure::from(error).to_string()),
+            LeaderError::NoTurn(_) => Self::Limited(Limit::Turn, error.to_string()),
             _ => Failure::from(error).into(),
         }
+    }
+}
+
+impl From<GroupError> for Error {
+    fn from(error: GroupError) -> Self {
+        LeaderError::from(error).into()
     }
 }
 

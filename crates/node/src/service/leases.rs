@@ -239,7 +239,7 @@ impl Call for LeaseIds {
             budget.pace_renewals(caller.as_ref(), STEP_ITEMS).await;
             permit(ids)?;
         }
-        let ttls = service.replica().keep_all_alive(caller, self.ids).await?;
+        let ttls = service.replica().leader.renew(caller, self.ids).await?;
         Ok(Renewed { header, ttls })
     }
 }

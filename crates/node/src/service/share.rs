@@ -31,7 +31,7 @@ impl Service {
         let who = Claimant {
             rights: &granted.rights,
             pending_bytes: (pending.of(Some(&caller)) as u64, pending.used() as u64),
-            compacts: self.replica().compacts(),
+            compacts: self.replica().leader.compacts(),
             // Leases whose ids their clients have chosen count as those of one owner.
             is_same_owner: &|used, other| match is_marked(used) {
                 true => other == used || owner.has(other),

@@ -24,7 +24,7 @@ impl Pressure {
         let busiest = rates.iter().max_by_key(|it| it.1.cost as u64);
         let mut it = Self {
             sessions: session_count(&store) as u64,
-            is_crowded: node.managers.replica.writes.is_crowded(),
+            is_crowded: node.managers.replica.leader.is_crowded(),
             busiest: busiest.map(|it| named(it.0.clone(), node)),
             ..Self::default()
         };
