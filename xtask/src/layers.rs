@@ -25,6 +25,10 @@ const CRATES: &[(&str, &[&str])] = &[
         &["dui-core", "dui-kv", "dui-managers", "dui-disk"],
     ),
     (
+        "dui-leader",
+        &["dui-core", "dui-flow", "dui-kv", "dui-managers", "dui-raft"],
+    ),
+    (
         "dui-node",
         &[
             "dui-core",
@@ -33,6 +37,7 @@ const CRATES: &[(&str, &[&str])] = &[
             "dui-raft",
             "dui-disk",
             "dui-flow",
+            "dui-leader",
             "dui-trust",
         ],
     ),

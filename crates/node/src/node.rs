@@ -7,12 +7,13 @@ use dui_core::{
     Config, Entry, Fatal, ManagersKeys, Member, Peer, Role, RunId, SharedConfig, Tuning,
 };
 use dui_flow::budget::Budget;
+use dui_leader::Policy;
 use dui_managers::manager::Setup;
 use dui_managers::voters::Rules as Voting;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
-use crate::consistent::{Policy, Replica};
+use crate::consistent::Replica;
 use crate::discovery::Discovery;
 use crate::error::StartError;
 use crate::event_loop::alarm::Alarm;

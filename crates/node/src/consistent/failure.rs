@@ -2,10 +2,9 @@
 //! attempt can help.
 
 use dui_core::NodeId;
+use dui_leader::Error;
 use dui_managers::manager::NotDone;
 use dui_raft::group::GroupError;
-
-use super::error::Error;
 
 /// Where the leader is: on this node or on another one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,24 +3,12 @@
 //! Only the leader writes the entries, and every voter has a copy. Nothing here forwards a request.
 //! Most programs want the [service](crate::service), which works on any node.
 
-pub(crate) mod author;
-mod error;
 mod failure;
-mod leader;
-mod leading;
-mod lines;
 mod news;
-mod policy;
 mod reads;
-mod renew;
-mod renewals;
 mod replica;
-mod room;
 mod seen;
-mod shell;
-mod time;
 mod tuning;
-mod writes;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -38,14 +26,11 @@ use crate::handle::Handle;
 pub use crate::query::CLIENT_URL_QUERY;
 use crate::rpc::Kind;
 pub use crate::streams::Tunnel;
-pub(crate) use error::Error as LeaderError;
 pub use failure::{Failure, Place};
 pub(crate) use news::follow_news;
-pub(crate) use policy::Policy;
 pub(crate) use replica::Replica;
 pub use replica::member_id;
 pub(crate) use seen::Seen;
-pub(crate) use writes::Writer;
 
 /// After a leadership transfer, the longest time to wait for the new leader to be ready.
 const HAND_OVER_MAX: Duration = Duration::from_secs(5);

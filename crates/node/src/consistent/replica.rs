@@ -10,22 +10,17 @@ use std::time::Duration;
 use dui_core::{Mono, NodeId};
 use dui_kv::kind::Kind;
 use dui_kv::{Change, Header, LeaseTtl, Response, Store};
+use dui_leader::{Author, Leader, Leadership, Policy, Shell, Writer};
 use dui_raft::group::Group;
 use dui_raft::state_machine::KvObserver;
 use futures_util::future::BoxFuture;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
-use super::author::Author;
 use super::failure::{Failure, Place};
-use super::leader::Leader;
-use super::leading::Leadership;
-use super::policy::Policy;
 use super::reads::Reads;
 use super::seen::Seen;
-use super::shell::Shell;
 use super::tuning::Tuning;
-use super::writes::Writer;
 use crate::clock;
 use crate::service::Error;
 

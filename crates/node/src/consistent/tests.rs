@@ -6,6 +6,7 @@ use std::pin::pin;
 use std::task::{Context, Waker};
 
 use dui_kv::{DeleteRangeRequest, LeaseGrantRequest, PutRequest, RangeRequest};
+use dui_leader::Policy;
 use dui_managers::ids::{ClusterId, ManagerKind};
 use dui_raft::group::{Group, Lane, ResponseFuture, Transport, Unreached};
 use dui_raft::past::Past;

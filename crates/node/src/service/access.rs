@@ -9,6 +9,7 @@ use dui_flow::client_shares::Consumer;
 use dui_flow::memory_lane::Claim;
 use dui_flow::passes::VISITS_HERE_MAX;
 use dui_kv::{Header, Limits, Store};
+use dui_leader::Writer;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -16,7 +17,7 @@ use super::error::Error;
 use super::forward::older::OlderLeader;
 use super::rights::identity::Identity;
 use super::state::State;
-use crate::consistent::{Consistent, Replica, Writer};
+use crate::consistent::{Consistent, Replica};
 use crate::handle::Handle;
 
 /// The longest search for a leader, and the default timeout of a request.

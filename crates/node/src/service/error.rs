@@ -1,9 +1,10 @@
 //! Error: why a request to the service failed, and whether it may have had an effect.
 
 use dui_kv::AuthError;
+use dui_leader::Error as LeaderError;
 use dui_raft::group::GroupError;
 
-use crate::consistent::{Failure, LeaderError};
+use crate::consistent::Failure;
 
 /// Why a request failed. Nothing has changed, unless [`Self::may_be_done`] holds.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -2,6 +2,7 @@
 
 use dui_kv::history::{Ask, Moment, Page};
 use dui_kv::{KeySet, Rights};
+use dui_leader::Author;
 use prost::Message;
 
 use super::access::Service;
@@ -10,7 +11,6 @@ use super::forward::method::Method;
 use super::rights::identity::Granted;
 use super::route::{Call, Effect, Needs, Plan};
 use crate::clock;
-use crate::consistent::author::Author;
 
 impl Service {
     #[doc(hidden)]

@@ -11,9 +11,9 @@ use dui_core::Mono;
 use dui_flow::client_shares::Consumer;
 
 /// Costs are roughly microseconds. A visit of one key costs 1, and so do this many bytes.
-pub(super) const BYTES_PER_COST: u64 = 32;
-pub(super) const ROOM_MIN: u64 = (256 << 10) / BYTES_PER_COST;
-pub(super) const ROOM_MAX: u64 = (16 << 20) / BYTES_PER_COST;
+pub(crate) const BYTES_PER_COST: u64 = 32;
+pub(crate) const ROOM_MIN: u64 = (256 << 10) / BYTES_PER_COST;
+pub(crate) const ROOM_MAX: u64 = (16 << 20) / BYTES_PER_COST;
 /// The delay that the log may add if several clients write, and if only one does.
 const QUEUE_MAX: Duration = Duration::from_millis(4);
 const QUEUE_ALONE_MAX: Duration = Duration::from_millis(200);
@@ -23,16 +23,16 @@ const TOOK_MAX: Duration = Duration::from_secs(1);
 const ALONE_AFTER: Duration = Duration::from_secs(10);
 
 /// A write that has been applied.
-pub(super) struct Written {
-    pub(super) client: Option<Consumer>,
-    pub(super) cost: u64,
+pub(crate) struct Written {
+    pub(crate) client: Option<Consumer>,
+    pub(crate) cost: u64,
     /// Without the wait for its turn.
-    pub(super) took: Duration,
-    pub(super) was_alone: bool,
+    pub(crate) took: Duration,
+    pub(crate) was_alone: bool,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Sizing {
+pub(crate) struct Sizing {
     /// What links and disks alone need for a write.
     base: Duration,
     /// The shortest write of the present round.
@@ -47,7 +47,7 @@ const ROUND: Duration = Duration::from_secs(1);
 
 impl Sizing {
     /// Notes who writes or renews. The nodes' own writes, such as that of a join, have no client.
-    pub(super) fn note_client(&mut self, now: Mono, client: Option<Consumer>) {
+    pub(crate) fn note_client(&mut self, now: Mono, client: Option<Consumer>) {
         if client.is_some() && client != self.last && mem::replace(&mut self.last, client).is_some()
         {
             self.shared_until = now + ALONE_AFTER;
@@ -55,7 +55,7 @@ impl Sizing {
     }
 
     /// The room after a write. `is_needed` says that other writes wait.
-    pub(super) fn next(&mut self, now: Mono, room: u64, is_needed: bool, it: Written) -> u64 {
+    pub(crate) fn next(&mut self, now: Mono, room: u64, is_needed: bool, it: Written) -> u64 {
         let bare = it.took.saturating_sub(Duration::from_micros(it.cost));
         self.base = if it.was_alone {
             bare

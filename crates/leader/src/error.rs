@@ -6,7 +6,7 @@ use dui_raft::group::GroupError;
 
 /// Nothing has changed, except perhaps after [`Self::Unknown`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Error {
+pub enum Error {
     #[error(transparent)]
     Refused(#[from] dui_kv::Error),
     #[error("this node does not lead")]

@@ -8,16 +8,16 @@ use dui_flow::client_shares::Consumer;
 use dui_kv::{Body, Change, LeaseIds};
 use tokio::time::sleep;
 
-use super::error::Error;
-use super::leader::Leader;
-use super::renewals::Batch;
+use crate::error::Error;
+use crate::renewal_queue::Batch;
+use crate::state::Leader;
 
 /// How long the leader collects renewals before it writes them in one command.
 const GATHER: Duration = Duration::from_millis(20);
 
 impl Leader {
     /// Renews leases, and returns the time to live of each: 0 if it does not exist.
-    pub(crate) async fn renew(
+    pub async fn renew(
         self: &Arc<Self>,
         client: Option<Consumer>,
         leases: Vec<i64>,

@@ -1,4 +1,4 @@
-//! Renewals: combines calls that renew leases into one command.
+//! Renewal queue: combines calls that renew leases into one command.
 //!
 //! A thousand clients may renew their leases within a second. With one command for each renewal,
 //! each manager's disk would need a thousand syncs in this second.
@@ -12,7 +12,7 @@ use dui_flow::turns::Turns;
 use dui_kv::LeaseTtl;
 use tokio::sync::{Semaphore, oneshot};
 
-use super::error::Error;
+use crate::error::Error;
 
 /// A command takes no further call when it has this many leases. They need 640 KiB.
 const LEASES_MAX: usize = 65_536;
@@ -23,15 +23,15 @@ const OWN_MAX: usize = LEASES_MAX / 4;
 const BATCHES_MAX: usize = 250;
 
 /// The time to live of each lease of one call.
-pub(super) type Renewed = Result<Vec<i64>, Error>;
+pub(crate) type Renewed = Result<Vec<i64>, Error>;
 
 /// The renewals that wait for the next command.
 #[derive(Debug)]
-pub(super) struct RenewalQueue {
-    pub(super) own: Allowance,
+pub(crate) struct RenewalQueue {
+    pub(crate) own: Allowance,
     /// Keeps a flood of renewals from delaying those of other clients.
-    pub(super) turns: Turns,
-    pub(super) batches: Arc<Semaphore>,
+    pub(crate) turns: Turns,
+    pub(crate) batches: Arc<Semaphore>,
     queue: Mutex<Queue>,
 }
 
@@ -46,10 +46,10 @@ struct Queue {
 
 /// The leases of several calls, each call with the sender for its result.
 #[derive(Debug, Default)]
-pub(super) struct Batch(Vec<(Vec<i64>, oneshot::Sender<Renewed>)>);
+pub(crate) struct Batch(Vec<(Vec<i64>, oneshot::Sender<Renewed>)>);
 
 impl RenewalQueue {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             own: Allowance::new(OWN_MAX),
             turns: Turns::new(LEASES_MAX as u64),
@@ -60,7 +60,7 @@ impl RenewalQueue {
 
     /// Adds renewals. Returns `true` if the caller must start the task that writes
     /// the [batches](Self::next).
-    pub(super) fn add(&self, leases: Vec<i64>) -> (oneshot::Receiver<Renewed>, bool) {
+    pub(crate) fn add(&self, leases: Vec<i64>) -> (oneshot::Receiver<Renewed>, bool) {
         let (reply, renewed) = oneshot::channel();
         let mut queue = self.lock();
         queue.waiting.0.push((leases, reply));
@@ -70,7 +70,7 @@ impl RenewalQueue {
 
     /// Takes all waiting renewals. Returns `None` if no renewal waits. Then the task that writes
     /// the renewals can end.
-    pub(super) fn next(&self) -> Option<Batch> {
+    pub(crate) fn next(&self) -> Option<Batch> {
         let mut queue = self.lock();
         let mut count = 0;
         let calls = queue
@@ -92,7 +92,7 @@ impl RenewalQueue {
     }
 
     /// Notes that the command of `batch` is applied, or has failed.
-    pub(super) fn end(&self, batch: &Batch) {
+    pub(crate) fn end(&self, batch: &Batch) {
         let (leases, written) = (batch.leases(), &mut self.lock().written);
         if let Some(at) = written.iter().position(|it| *it == leases) {
             written.remove(at);
@@ -100,7 +100,7 @@ impl RenewalQueue {
     }
 
     /// Returns `leases` without the leases that clients are renewing now.
-    pub(super) fn without_renewed(&self, mut leases: Vec<i64>) -> Vec<i64> {
+    pub(crate) fn without_renewed(&self, mut leases: Vec<i64>) -> Vec<i64> {
         let queue = self.lock();
         let waiting = queue.waiting.leases();
         let renewed: BTreeSet<&i64> = waiting
@@ -118,7 +118,7 @@ impl RenewalQueue {
 
 impl Batch {
     /// The ids of the leases to renew. An id appears once for each request to renew that lease.
-    pub(super) fn leases(&self) -> Vec<i64> {
+    pub(crate) fn leases(&self) -> Vec<i64> {
         self.0
             .iter()
             .flat_map(|(leases, _)| leases)
@@ -127,7 +127,7 @@ impl Batch {
     }
 
     /// Sends each result to the caller that requested the renewal.
-    pub(super) fn answer(self, renewed: Result<Vec<LeaseTtl>, Error>) {
+    pub(crate) fn answer(self, renewed: Result<Vec<LeaseTtl>, Error>) {
         let mut ttls = renewed.iter().flatten().map(|lease| lease.ttl);
         for (leases, reply) in self.0 {
             let renewed = match &renewed {

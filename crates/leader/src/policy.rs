@@ -4,12 +4,12 @@
 use dui_kv::{Change, Keep, LeaseIds, Store};
 use dui_raft::space::Admission;
 
-use super::renewals::RenewalQueue;
+use crate::renewal_queue::RenewalQueue;
 
 /// The longest time between two log commands while there are leases, in ms. Each command contains
 /// the agreed time (the clock for leases). A restarted manager knows only the time in the last
 /// command, so this time must be recent.
-pub(super) const TIME_EVERY_MS: u64 = 5_000;
+pub(crate) const TIME_EVERY_MS: u64 = 5_000;
 /// How often the leader checks that it can reach a majority, in ms. The leader checks only while
 /// leases exist. Without a majority, clients cannot renew their leases, so the leases must not
 /// expire.
@@ -21,16 +21,16 @@ const RENEWAL_MS: u64 = 20;
 /// The settings that the leader uses to maintain the consistent entries. Examples are the quota and
 /// how much history to keep.
 #[derive(Debug)]
-pub(crate) struct Policy {
+pub struct Policy {
     /// Decides about the quota, and about the space for each write.
-    pub(super) admission: Admission,
+    pub(crate) admission: Admission,
     /// How much history to keep. If this is `None`, all history is kept until a client compacts it.
-    pub(super) keep: Option<Keep>,
+    pub(crate) keep: Option<Keep>,
 }
 
 /// The leader's next maintenance action on the consistent entries.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Next {
+pub(crate) enum Next {
     /// The leader writes this command.
     Propose(Change),
     /// There is nothing to do now. Check again when the entries change, or when the agreed time
@@ -44,13 +44,13 @@ impl Policy {
     /// - `is_alarm_manual`: if `true`, the alarm for an exceeded quota stays active until a client
     ///   clears it.
     /// - `compacts`: if `true`, the leader removes old history.
-    pub(crate) fn new(quota_bytes: u64, is_alarm_manual: bool, compacts: bool) -> Self {
+    pub fn new(quota_bytes: u64, is_alarm_manual: bool, compacts: bool) -> Self {
         let admission = Admission::new(quota_bytes, is_alarm_manual, compacts);
         let keep = compacts.then(Keep::default);
         Self { admission, keep }
     }
 
-    pub(super) fn next(&self, store: &Store, now_ms: u64, renewals: &RenewalQueue) -> Next {
+    pub(crate) fn next(&self, store: &Store, now_ms: u64, renewals: &RenewalQueue) -> Next {
         let keep = self.keep.as_ref();
         match store.due(now_ms, keep) {
             Some(Change::Expire(LeaseIds { ids })) => {

@@ -1,4 +1,4 @@
-//! Leader: the state that a manager keeps for its terms, and the one way into the log.
+//! State: the state that a manager keeps for its terms, and the one way into the log.
 
 use std::sync::{Arc, Mutex};
 
@@ -9,42 +9,42 @@ use dui_raft::group::{Group, GroupError};
 use dui_raft::state_machine::KvObserver;
 use tokio::sync::{Notify, oneshot};
 
-use super::author::Author;
-use super::error::Error;
-use super::lines::WriteQueue;
-use super::policy::Policy;
-use super::renewals::RenewalQueue;
-use super::shell::Shell;
-use super::time::LeaseClock;
+use crate::author::Author;
+use crate::error::Error;
+use crate::lease_clock::LeaseClock;
+use crate::policy::Policy;
+use crate::renewal_queue::RenewalQueue;
+use crate::shell::Shell;
+use crate::write_queue::WriteQueue;
 
 /// Every manager has one. While the manager follows, only its lease clock runs.
 #[derive(Debug)]
-pub(crate) struct Leader {
-    pub(super) shell: Box<dyn Shell>,
-    pub(super) policy: Policy,
-    pub(super) term: Mutex<Option<Term>>,
-    pub(super) clock: Mutex<LeaseClock>,
-    pub(super) writes: WriteQueue,
-    pub(super) renewals: RenewalQueue,
+pub struct Leader {
+    pub(crate) shell: Box<dyn Shell>,
+    pub(crate) policy: Policy,
+    pub(crate) term: Mutex<Option<Term>>,
+    pub(crate) clock: Mutex<LeaseClock>,
+    pub(crate) writes: WriteQueue,
+    pub(crate) renewals: RenewalQueue,
     /// Wakes the upkeep.
-    pub(super) changed: Notify,
+    pub(crate) changed: Notify,
 }
 
 /// One term in which this manager leads.
 #[derive(Debug)]
-pub(super) struct Term {
-    pub(super) number: u64,
-    pub(super) group: Arc<Group>,
+pub(crate) struct Term {
+    pub(crate) number: u64,
+    pub(crate) group: Arc<Group>,
     /// Whether the lease clock is set. Until then, the leader must not write.
-    pub(super) is_ready: bool,
+    pub(crate) is_ready: bool,
     /// Whether the shell misses a majority.
-    pub(super) is_doubted: bool,
+    pub(crate) is_doubted: bool,
     /// The upkeep of this term ends when this is dropped.
-    pub(super) _upkeep: oneshot::Sender<()>,
+    pub(crate) _upkeep: oneshot::Sender<()>,
 }
 
 impl Leader {
-    pub(crate) fn new(policy: Policy, shell: impl Shell) -> Arc<Self> {
+    pub fn new(policy: Policy, shell: impl Shell) -> Arc<Self> {
         Arc::new(Self {
             shell: Box::new(shell),
             policy,
@@ -59,32 +59,32 @@ impl Leader {
     // --- getters ---
 
     /// Whether this manager leads, and has applied all commands of earlier leaders.
-    pub(crate) fn is_ready(&self) -> bool {
+    pub fn is_ready(&self) -> bool {
         lock(&self.term).as_ref().is_some_and(|it| it.is_ready)
     }
 
     /// The agreed time, which decides when leases expire.
-    pub(crate) fn now_ms(&self) -> u64 {
+    pub fn now_ms(&self) -> u64 {
         lock(&self.clock).now_ms(self.shell.now())
     }
 
     /// Whether this manager removes old history when it leads.
-    pub(crate) fn compacts(&self) -> bool {
+    pub fn compacts(&self) -> bool {
         self.policy.keep.is_some()
     }
 
     /// How many writes wait for their turn.
-    pub(crate) fn waiting(&self) -> usize {
+    pub fn waiting(&self) -> usize {
         self.writes.turns.waiting()
     }
 
     /// Whether a write has just waited long for its turn.
-    pub(crate) fn is_crowded(&self) -> bool {
+    pub fn is_crowded(&self) -> bool {
         self.writes.is_crowded(self.shell.now())
     }
 
     /// The Raft group, if this manager leads it and can accept requests.
-    pub(crate) fn led_group(&self) -> Result<Arc<Group>, Error> {
+    pub fn led_group(&self) -> Result<Arc<Group>, Error> {
         let term = lock(&self.term);
         let term = term.as_ref().filter(|it| it.is_ready);
         let term = term.ok_or(Error::NotLeader)?;
@@ -98,14 +98,14 @@ impl Leader {
     // --- events ---
 
     /// A message of a leader has arrived.
-    pub(crate) fn note_leader(&self) {
+    pub fn note_leader(&self) {
         lock(&self.clock).note_leader(self.shell.now());
     }
 
     // --- commands ---
 
     /// Writes a change without a turn, and waits until this manager has applied it.
-    pub(super) async fn propose(
+    pub(crate) async fn propose(
         &self,
         group: &Group,
         change: Change,
@@ -137,6 +137,6 @@ impl KvObserver for Leader {
 
 /// The entries of a group, with all changes that this manager has applied. Drop them soon: they are
 /// copy-on-write, so writes are slower while a copy exists.
-pub(super) fn entries_of(group: &Group) -> Store {
+pub(crate) fn entries_of(group: &Group) -> Store {
     group.agreed().borrow().state.kv().clone()
 }

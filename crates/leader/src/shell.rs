@@ -6,7 +6,7 @@ use dui_core::Mono;
 use futures_util::future::BoxFuture;
 
 /// The clocks and the tasks of a node, or of a simulated process.
-pub(crate) trait Shell: Debug + Send + Sync + 'static {
+pub trait Shell: Debug + Send + Sync + 'static {
     /// A monotonic time that goes on while the machine sleeps.
     fn now(&self) -> Mono;
 

@@ -1,4 +1,4 @@
-//! Time: how a manager knows the agreed time, which decides when leases expire.
+//! Lease clock: how a manager knows the agreed time, which decides when leases expire.
 //!
 //! The agreed time comes from the leader's clock. The leader puts the current agreed time into each
 //! command that it writes to the Raft log. Every other manager takes the time from the last
@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use dui_kv::Clock;
 
-use super::policy::TIME_EVERY_MS;
+use crate::policy::TIME_EVERY_MS;
 
 /// This manager's estimate of the agreed time (the clock for leases). In all methods, `now` is the
 /// time of this machine's monotonic clock, which keeps running while the machine sleeps.
 #[derive(Debug, Default)]
-pub(super) struct LeaseClock {
+pub(crate) struct LeaseClock {
     clock: Clock,
     /// The agreed time in the last command that this manager has applied, plus the time that has
     /// passed since it applied the command.
@@ -28,12 +28,12 @@ pub(super) struct LeaseClock {
 
 impl LeaseClock {
     /// The agreed time (the clock for leases) at the moment `now`, in ms.
-    pub(super) fn now_ms(&self, now: Duration) -> u64 {
+    pub(crate) fn now_ms(&self, now: Duration) -> u64 {
         self.clock.now_ms(now)
     }
 
     /// Records the time `agreed_ms` from a command that this manager has just applied.
-    pub(super) fn applied(&mut self, agreed_ms: u64, now: Duration) {
+    pub(crate) fn applied(&mut self, agreed_ms: u64, now: Duration) {
         self.agreed = now;
         self.heard.applied(agreed_ms, now);
         // Only a follower sets its clock from the command. A leader applies its own commands with a
@@ -44,12 +44,12 @@ impl LeaseClock {
     }
 
     /// Records the time at which a message from a leader has arrived.
-    pub(super) fn note_leader(&mut self, now: Duration) {
+    pub(crate) fn note_leader(&mut self, now: Duration) {
         self.led = now;
     }
 
     /// Starts the leader's clock. Called when this manager has become the leader.
-    pub(super) fn lead(&mut self, now: Duration) {
+    pub(crate) fn lead(&mut self, now: Duration) {
         self.follow(now);
         self.leads = true;
         // Set the clock back to the moment when the last message from the previous leader arrived.
@@ -62,13 +62,13 @@ impl LeaseClock {
 
     /// Sets the clock back to the value that it had at `lost`. `lost` is the time at which this
     /// leader lost its majority. Called when a majority answers this leader again.
-    pub(super) fn resume(&mut self, lost: Duration, now: Duration) {
+    pub(crate) fn resume(&mut self, lost: Duration, now: Duration) {
         self.clock.lead(lost, now);
     }
 
     /// Switches the clock from leader mode to follower mode. Called when this manager no longer
     /// leads.
-    pub(super) fn follow(&mut self, now: Duration) {
+    pub(crate) fn follow(&mut self, now: Duration) {
         if std::mem::take(&mut self.leads) {
             self.led = now;
             // Another manager might already be the leader. `heard` is the time according to the

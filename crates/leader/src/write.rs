@@ -1,4 +1,4 @@
-//! Writes: the way of a change into the leader's log. Clients take turns there, by cost.
+//! Write: the way of a change into the leader's log. Clients take turns there, by cost.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,26 +10,26 @@ use dui_flow::turns::Turn;
 use dui_kv::{Change, Response, Store};
 use futures_util::future::BoxFuture;
 
-use super::author::Author;
-use super::error::Error;
-use super::leader::{Leader, entries_of};
-use super::room::{BYTES_PER_COST, ROOM_MAX, Written};
-use super::shell::Shell;
+use crate::author::Author;
+use crate::error::Error;
+use crate::room::{BYTES_PER_COST, ROOM_MAX, Written};
+use crate::shell::Shell;
+use crate::state::{Leader, entries_of};
 
 /// For whom a change is written. The default is the node itself.
 #[derive(Default)]
-pub(crate) struct Writer<'a> {
-    pub(crate) client: Option<Consumer>,
+pub struct Writer<'a> {
+    pub client: Option<Consumer>,
     /// The longest wait for a turn.
-    pub(crate) patience: Option<Duration>,
-    pub(crate) ledger: Option<&'a Ledger>,
+    pub patience: Option<Duration>,
+    pub ledger: Option<&'a Ledger>,
 }
 
 impl Leader {
     /// Writes a change if `permit` agrees, and waits until this manager has applied it. `permit` sees
     /// the users as they are at the change's place in the log. It returns the caller, and what is
     /// kept until the change is applied.
-    pub(crate) async fn write<Kept: Send + 'static, E: From<Error>>(
+    pub async fn write<Kept: Send + 'static, E: From<Error>>(
         self: &Arc<Self>,
         Writer {
             client,

@@ -1,4 +1,4 @@
-//! Lines: where writes wait for their turn at the leader.
+//! Write queue: where writes wait for their turn at the leader.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -10,9 +10,9 @@ use dui_flow::turns::{Turn, Turns};
 use tokio::sync::RwLock;
 use tokio::time::timeout;
 
-use super::error::Error;
-use super::room::{ROOM_MIN, Sizing};
-use super::shell::Shell;
+use crate::error::Error;
+use crate::room::{ROOM_MIN, Sizing};
+use crate::shell::Shell;
 
 /// A longer wait for a turn is a condition, for [`CROWDED_FOR`].
 const LONG_WAIT: Duration = Duration::from_secs(1);
@@ -22,16 +22,16 @@ const CROWDED_FOR: Duration = Duration::from_secs(5);
 type Line = (Option<Consumer>, bool);
 
 #[derive(Debug)]
-pub(super) struct WriteQueue {
-    pub(super) turns: Turns<Line>,
-    pub(super) sizing: Mutex<Sizing>,
+pub(crate) struct WriteQueue {
+    pub(crate) turns: Turns<Line>,
+    pub(crate) sizing: Mutex<Sizing>,
     /// A change of users holds this alone.
-    pub(super) users: RwLock<()>,
+    pub(crate) users: RwLock<()>,
     crowded_until: Mutex<Mono>,
 }
 
 impl WriteQueue {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             turns: Turns::new(ROOM_MIN),
             sizing: Mutex::default(),
@@ -41,16 +41,16 @@ impl WriteQueue {
     }
 
     /// The holder of a lock needs a short log as much as a client that writes.
-    pub(super) fn note_renewal(&self, now: Mono, client: Option<Consumer>) {
+    pub(crate) fn note_renewal(&self, now: Mono, client: Option<Consumer>) {
         lock(&self.sizing).note_client(now, client);
     }
 
     /// Whether a write has just waited long for its turn.
-    pub(super) fn is_crowded(&self, now: Mono) -> bool {
+    pub(crate) fn is_crowded(&self, now: Mono) -> bool {
         now < *lock(&self.crowded_until)
     }
 
-    pub(super) async fn turn(
+    pub(crate) async fn turn(
         &self,
         shell: &dyn Shell,
         line: Line,

@@ -6,18 +6,18 @@ use std::sync::Arc;
 use dui_core::NodeId;
 use dui_managers::state::State;
 
-pub(crate) struct Author {
+pub struct Author {
     /// The token or user, as this leader has verified it.
-    pub(crate) name: Option<Arc<str>>,
-    pub(crate) is_user: bool,
-    pub(crate) address: Option<IpAddr>,
+    pub name: Option<Arc<str>>,
+    pub is_user: bool,
+    pub address: Option<IpAddr>,
     /// The node that the caller has asked.
-    pub(crate) node: NodeId,
+    pub node: NodeId,
 }
 
 impl Author {
     /// Such as `deploy@10.0.0.7`. A caller on the host of its node has the name of that node instead.
-    pub(super) fn text(&self, state: &State) -> String {
+    pub(crate) fn text(&self, state: &State) -> String {
         let address = self.address.map(|it| it.to_canonical());
         let host = match address.filter(|it| !it.is_loopback()) {
             Some(address) => &address.to_string(),

@@ -1,8 +1,8 @@
-//! Leading: the background task that the leader runs for the consistent entries.
+//! Upkeep: the background task that the leader runs for the consistent entries.
 //!
 //! First the leader determines the agreed time, which is the clock for leases. To do so, the leader
 //! waits until a majority confirms its leadership and all earlier commands are applied. Then the
-//! leader follows the [policy](super::policy): it expires leases, and compacts old history. When
+//! leader follows the [policy](crate::policy): it expires leases, and compacts old history. When
 //! there is nothing to do, it waits.
 
 use std::convert::Infallible;
@@ -16,9 +16,9 @@ use dui_raft::space::Admission;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::error::Error;
-use super::leader::{Leader, Term, entries_of};
-use super::policy::Next;
+use crate::error::Error;
+use crate::policy::Next;
+use crate::state::{Leader, Term, entries_of};
 
 /// The minimum interval between two checks for expired leases and old history. The interval applies
 /// only to checks that are caused by a change of the entries. It does not delay a check that is due
@@ -32,17 +32,17 @@ const REST_MAX: Duration = Duration::from_secs(24 * 3_600);
 
 /// What the shell knows about a term in which this manager leads.
 #[derive(Debug)]
-pub(crate) struct Leadership {
-    pub(crate) term: u64,
-    pub(crate) group: Arc<Group>,
+pub struct Leadership {
+    pub term: u64,
+    pub group: Arc<Group>,
     /// Whether the manager misses a majority. The leader then takes no requests.
-    pub(crate) is_doubted: bool,
+    pub is_doubted: bool,
 }
 
 impl Leader {
     /// Tells whether this manager leads. A new term starts its upkeep, which calls `on_ready` when
     /// [`Self::is_ready`] begins to hold.
-    pub(crate) fn see(
+    pub fn see(
         self: &Arc<Self>,
         seen: Option<Leadership>,
         on_ready: impl FnOnce() + Send + 'static,
