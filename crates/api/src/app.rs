@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use dui_client::Code;
 use dui_etcd::{ClientPort, Etcd, Handled, Login};
+use dui_node::Priority;
 use dui_node::core::mutex::lock;
 use dui_node::service::incident::Incident;
 use dui_node::service::{Doorkeeper, Granted, Identity, Service};
@@ -78,6 +79,8 @@ pub struct App(
     Option<Arc<Identity>>,
     /// Whose limits apply to it.
     Option<Consumer>,
+    /// That of its request.
+    Priority,
 );
 
 /// The data that all clones of an [`App`] share. Each request clones the `App`.
@@ -166,12 +169,17 @@ impl App {
     }
 
     fn of(shared: Arc<Shared>) -> Self {
-        Self(shared, None, None)
+        Self(shared, None, None, Priority::Normal)
     }
 
     /// The same app for the handler of this client's request.
-    pub(crate) fn acting_for(self, client: Arc<Identity>, limits: Option<Consumer>) -> Self {
-        Self(self.0, Some(client), limits)
+    pub(crate) fn acting_for(
+        self,
+        client: Arc<Identity>,
+        limits: Option<Consumer>,
+        priority: Priority,
+    ) -> Self {
+        Self(self.0, Some(client), limits, priority)
     }
 
     /// Runs long work on another thread, when it is this client's turn.
@@ -256,7 +264,7 @@ impl App {
     /// it also reaches older leaders.
     pub(crate) fn service(&self) -> Service {
         let service = self.etcd().service().clone().for_client(self.2.clone());
-        service.acting_for(self.client())
+        service.acting_for(self.client()).with_priority(self.3)
     }
 
     /// The API of etcd on this node.

@@ -6,6 +6,7 @@ use std::pin::Pin;
 use axum::extract::Request;
 use axum::handler::Handler;
 use axum::response::{IntoResponse, Response};
+use dui_node::Priority;
 
 use crate::access::auth::Role;
 use crate::access::permission::check_role;
@@ -35,6 +36,7 @@ type BodyMax = fn(dui_kv::Limits) -> usize;
 #[derive(Clone, Debug)]
 pub(crate) struct Route {
     role: Role,
+    priority: Priority,
     command: Option<&'static str>,
     body_bytes_max: BodyMax,
     builders: Option<Builders>,
@@ -43,9 +45,10 @@ pub(crate) struct Route {
 }
 
 impl Route {
-    pub(crate) fn new(role: Role, handler: Answer) -> Self {
+    pub(crate) fn new(role: Role, priority: Priority, handler: Answer) -> Self {
         Self {
             role,
+            priority,
             command: None,
             body_bytes_max: |_| BODY_BYTES_MAX,
             builders: Some(Builders::new()),
@@ -98,7 +101,7 @@ impl Handler<(), App> for Route {
             in_flight.limit_body((self.body_bytes_max)(app.handle().request_limits()));
         }
         let limits = in_flight.as_ref().and_then(InFlight::client);
-        let app = app.acting_for(identity(request.extensions()), limits);
+        let app = app.acting_for(identity(request.extensions()), limits, self.priority);
         let response = match self.builders.zip(in_flight) {
             Some((builders, in_flight)) if request.method().is_safe() => {
                 let handler = move |request| handler(request, app.clone());

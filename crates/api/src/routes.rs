@@ -1,4 +1,4 @@
-//! Routes: a table with the method, path, role and handler of each route.
+//! Routes: a table with the method, path, role, priority and handler of each route.
 //!
 //! The client router, the health router and the OpenAPI document are generated from this table. The
 //! document is generated only when a client requests it. Generating it at startup would more than
@@ -13,11 +13,13 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, delete, get, post, put};
 use dui_client::Code;
 use dui_kv::Limits;
+use dui_node::Priority;
 use utoipa::OpenApi;
 use utoipa::openapi::path::{Operation, PathItem};
 
 use crate::access::auth::Role;
 use crate::access::guard::{JOIN, Routes};
+use crate::access::priority;
 use crate::app::App;
 use crate::consistent::{elections, holdings, lease, locks, txn};
 use crate::consul::{agent, catalog, checks, store};
@@ -53,29 +55,30 @@ struct Described {
 ///
 /// - the method, the path and the role;
 /// - for an operator's command, its name in the audit log;
+/// - the [priority](Priority);
 /// - the handler;
 /// - in brackets, the largest body, if it is not the default;
 /// - [`direct`](Route::direct), if the table need not bound the answers of a `get`.
 macro_rules! routes {
     (
-        client { $($method:ident $path:literal $role:ident $(($command:literal))? $($handler:ident)::+ $([$body_bytes_max:expr])? $(, $direct:ident)?;)+ }
-        consul { $($its_method:ident $its_path:literal $its_role:ident $($its_handler:ident)::+ $([$its_bytes_max:expr])?;)+ }
-        store { $($kv_method:ident $kv_path:literal $kv_role:ident $($kv_handler:ident)::+ $([$kv_bytes_max:expr])?;)+ }
+        client { $($method:ident $path:literal $role:ident $(($command:literal))? $priority:ident $($handler:ident)::+ $([$body_bytes_max:expr])? $(, $direct:ident)?;)+ }
+        consul { $($its_method:ident $its_path:literal $its_role:ident $its_priority:ident $($its_handler:ident)::+ $([$its_bytes_max:expr])?;)+ }
+        store { $($kv_method:ident $kv_path:literal $kv_role:ident $kv_priority:ident $($kv_handler:ident)::+ $([$kv_bytes_max:expr])?;)+ }
         health { $($probe:ident $probe_path:literal $($answer:ident)::+;)+ }
     ) => {
         fn client_routes() -> Router<App> {
             let router = Router::new();
             $(
-                let route = Route::new(Role::$role, |request, app| Handler::call($($handler)::+, request, app))$(.command($command))?$(.with_body($body_bytes_max))?$(.$direct())?;
+                let route = Route::new(Role::$role, Priority::$priority, |request, app| Handler::call($($handler)::+, request, app))$(.command($command))?$(.with_body($body_bytes_max))?$(.$direct())?;
                 let router = add(router, $path, $method(route));
             )+
             $(
-                let route = Route::new(Role::$its_role, |request, app| Handler::call($($its_handler)::+, request, app)).refusing(consul::refuse);
+                let route = Route::new(Role::$its_role, Priority::$its_priority, |request, app| Handler::call($($its_handler)::+, request, app)).refusing(consul::refuse);
                 let methods = $its_method(route$(.with_body($its_bytes_max))?);
                 let router = add(router, $its_path, methods.fallback(consul::unknown));
             )+
             $(
-                let route = Route::new(Role::$kv_role, |request, app| Handler::call(store::$($kv_handler)::+, request, app));
+                let route = Route::new(Role::$kv_role, Priority::$kv_priority, |request, app| Handler::call(store::$($kv_handler)::+, request, app));
                 let route = route.refusing(store::refuse).direct()$(.with_body($kv_bytes_max))?;
                 let router = add(router, $kv_path, $kv_method(route));
             )+
@@ -94,6 +97,12 @@ macro_rules! routes {
             role: Role::$role,
         }),+];
 
+        pub(crate) const PRIORITIES: &[priority::Row] = &[
+            $((stringify!($method), $path, Priority::$priority),)+
+            $((stringify!($its_method), $its_path, Priority::$its_priority),)+
+            $((stringify!($kv_method), $kv_path, Priority::$kv_priority),)+
+        ];
+
         const PROBES: &[&str] = &[$($probe_path),+];
 
         #[derive(OpenApi)]
@@ -106,145 +115,145 @@ macro_rules! routes {
 // test checks that these attributes match this table.
 routes! {
     client {
-        get "/" Read root, direct;
-        get "/openapi.json" Read openapi;
+        get "/" Read Normal root, direct;
+        get "/openapi.json" Read Normal openapi;
 
-        get "/v1/self" Read members::this, direct;
-        get "/v1/status" Read status::status, direct;
-        get "/v1/health" Read health::report, direct;
-        get "/v1/cluster" Read cluster::cluster, direct;
-        get "/v1/members" Read members::members;
-        get "/v1/members/{member}" Read members::member;
-        get "/v1/members/{member}/why" Read members::why;
-        post "/v1/members/{member}/forget" Admin("forget") members::forget;
-        post "/v1/members/{member}/expel" Admin("expel") access::expel;
-        post "/v1/leave" Admin("leave") members::leave;
-        get "/v1/endpoints" Read endpoints::endpoints, direct;
-        get "/v1/timeline" Read timeline::timeline;
-        get "/v1/top" Read top::top, direct;
-        get "/v1/discovery" Read members::discovery;
-        post "/v1/doctor" Admin("doctor") doctor::doctor;
-        get "/v1/keys" Read keys::keys, direct;
-        post "/v1/keys/rotate" Admin("keys") access::rotate;
-        get "/v1/rights" Read rights::rights, direct;
-        get "/v1/protection" Read access::protection, direct;
-        get "/v1/rollout" Read access::rollout, direct;
-        get "/v1/hosts" Admin("hosts") access::hosts;
-        get "/v1/tokens" Admin("token") access::tokens;
-        post "/v1/tokens" Admin("token") access::create_token [|_| access::TOKEN_BYTES_MAX];
-        delete "/v1/tokens/{name}" Admin("token") access::revoke_token;
-        get "/v1/invitations" Admin("invite") access::invitations;
-        post "/v1/invitations" Admin("invite") access::invite;
-        delete "/v1/invitations/{id}" Admin("invite") access::revoke_invitation;
+        get "/v1/self" Read Normal members::this, direct;
+        get "/v1/status" Read Normal status::status, direct;
+        get "/v1/health" Read Normal health::report, direct;
+        get "/v1/cluster" Read Normal cluster::cluster, direct;
+        get "/v1/members" Read Normal members::members;
+        get "/v1/members/{member}" Read Normal members::member;
+        get "/v1/members/{member}/why" Read Normal members::why;
+        post "/v1/members/{member}/forget" Admin("forget") Normal members::forget;
+        post "/v1/members/{member}/expel" Admin("expel") Normal access::expel;
+        post "/v1/leave" Admin("leave") Normal members::leave;
+        get "/v1/endpoints" Read Normal endpoints::endpoints, direct;
+        get "/v1/timeline" Read Normal timeline::timeline;
+        get "/v1/top" Read Normal top::top, direct;
+        get "/v1/discovery" Read Normal members::discovery;
+        post "/v1/doctor" Admin("doctor") Normal doctor::doctor;
+        get "/v1/keys" Read Normal keys::keys, direct;
+        post "/v1/keys/rotate" Admin("keys") Normal access::rotate;
+        get "/v1/rights" Read Normal rights::rights, direct;
+        get "/v1/protection" Read Normal access::protection, direct;
+        get "/v1/rollout" Read Normal access::rollout, direct;
+        get "/v1/hosts" Admin("hosts") Normal access::hosts;
+        get "/v1/tokens" Admin("token") Normal access::tokens;
+        post "/v1/tokens" Admin("token") Urgent access::create_token [|_| access::TOKEN_BYTES_MAX];
+        delete "/v1/tokens/{name}" Admin("token") Urgent access::revoke_token;
+        get "/v1/invitations" Admin("invite") Normal access::invitations;
+        post "/v1/invitations" Admin("invite") Normal access::invite;
+        delete "/v1/invitations/{id}" Admin("invite") Normal access::revoke_invitation;
 
-        get "/v1/leader" Read leader::leader, direct;
-        post "/v1/leader" Admin("move") leader::hand_over;
-        get "/v1/views" Read views::views;
-        get "/v1/managers" Read managers::managers;
-        get "/v1/managers:lag" Read managers::lag, direct;
-        post "/v1/managers/{member}/promote" Admin("promote") managers::promote;
-        post "/v1/managers/{member}/demote" Admin("demote") managers::demote;
-        post "/v1/recover" Admin("recover") recover::recover;
-        get "/v1/backup" Admin("backup") recover::backup, direct;
-        put "/v1/restore" Admin("restore") recover::restore [|_| BACKUP_BYTES_MAX];
+        get "/v1/leader" Read Normal leader::leader, direct;
+        post "/v1/leader" Admin("move") Normal leader::hand_over;
+        get "/v1/views" Read Normal views::views;
+        get "/v1/managers" Read Normal managers::managers;
+        get "/v1/managers:lag" Read Normal managers::lag, direct;
+        post "/v1/managers/{member}/promote" Admin("promote") Normal managers::promote;
+        post "/v1/managers/{member}/demote" Admin("demote") Normal managers::demote;
+        post "/v1/recover" Admin("recover") Normal recover::recover;
+        get "/v1/backup" Admin("backup") Normal recover::backup, direct;
+        put "/v1/restore" Admin("restore") Normal recover::restore [|_| BACKUP_BYTES_MAX];
 
-        get "/v1/shared" Read shared::list, direct;
-        put "/v1/shared" Write shared::put_by_query [|_| VALUE_BYTES_MAX];
-        delete "/v1/shared" Write shared::delete_by_query;
-        get "/v1/shared/{*key}" Read shared::read, direct;
-        put "/v1/shared/{*key}" Write shared::put [|_| VALUE_BYTES_MAX];
-        delete "/v1/shared/{*key}" Write shared::delete;
-        get "/v1/shared:keys" Read shared::keys::list;
-        get "/v1/shared:count" Read shared::keys::count, direct;
-        get "/v1/consistent" Read consistent::list, direct;
-        put "/v1/consistent" Write consistent::put_by_query [Limits::request_bytes];
-        delete "/v1/consistent" Write consistent::delete_by_query;
-        get "/v1/consistent/{*key}" Read consistent::read, direct;
-        put "/v1/consistent/{*key}" Write consistent::put [Limits::request_bytes];
-        delete "/v1/consistent/{*key}" Write consistent::delete;
-        get "/v1/consistent:keys" Read consistent::keys::list;
-        get "/v1/consistent:count" Read consistent::keys::count, direct;
-        get "/v1/consistent:versions" Read consistent::versions::list, direct;
-        get "/v1/consistent:history" Read consistent::history::list;
-        post "/v1/consistent:txn" Write txn::txn [txn::bytes_max];
-        post "/v1/consistent:compact" Write txn::compact;
-        get "/v1/leases" Read lease::list;
-        post "/v1/leases" Write lease::grant;
-        get "/v1/leases/{id}" Read lease::read;
-        put "/v1/leases/{id}" Write lease::keep_alive;
-        delete "/v1/leases/{id}" Write lease::revoke;
-        post "/v1/leases:renew" Write holdings::renew [|_| holdings::BODY_BYTES_MAX];
-        post "/v1/leases:watch" Write holdings::watch [|_| holdings::BODY_BYTES_MAX];
-        get "/v1/locks" Read locks::list;
-        get "/v1/locks/{name}" Read locks::look;
-        post "/v1/locks/{name}/acquire" Write locks::acquire;
-        post "/v1/locks/{name}/release" Write locks::release;
-        get "/v1/elections" Read elections::list;
-        get "/v1/elections/{name}" Read elections::look;
-        post "/v1/elections/{name}/campaign" Write elections::campaign;
-        post "/v1/elections/{name}/proclaim" Write elections::proclaim;
-        post "/v1/elections/{name}/resign" Write elections::resign;
-        post "/v1/batch" Write shared::batch::batch [|_| BATCH_BYTES_MAX];
+        get "/v1/shared" Read Normal shared::list, direct;
+        put "/v1/shared" Write Normal shared::put_by_query [|_| VALUE_BYTES_MAX];
+        delete "/v1/shared" Write Normal shared::delete_by_query;
+        get "/v1/shared/{*key}" Read Normal shared::read, direct;
+        put "/v1/shared/{*key}" Write Normal shared::put [|_| VALUE_BYTES_MAX];
+        delete "/v1/shared/{*key}" Write Normal shared::delete;
+        get "/v1/shared:keys" Read Normal shared::keys::list;
+        get "/v1/shared:count" Read Normal shared::keys::count, direct;
+        get "/v1/consistent" Read Normal consistent::list, direct;
+        put "/v1/consistent" Write Normal consistent::put_by_query [Limits::request_bytes];
+        delete "/v1/consistent" Write Normal consistent::delete_by_query;
+        get "/v1/consistent/{*key}" Read Normal consistent::read, direct;
+        put "/v1/consistent/{*key}" Write Normal consistent::put [Limits::request_bytes];
+        delete "/v1/consistent/{*key}" Write Normal consistent::delete;
+        get "/v1/consistent:keys" Read Normal consistent::keys::list;
+        get "/v1/consistent:count" Read Normal consistent::keys::count, direct;
+        get "/v1/consistent:versions" Read Normal consistent::versions::list, direct;
+        get "/v1/consistent:history" Read Normal consistent::history::list;
+        post "/v1/consistent:txn" Write Normal txn::txn [txn::bytes_max];
+        post "/v1/consistent:compact" Write Urgent txn::compact;
+        get "/v1/leases" Read Normal lease::list;
+        post "/v1/leases" Write Normal lease::grant;
+        get "/v1/leases/{id}" Read Normal lease::read;
+        put "/v1/leases/{id}" Write Renewal lease::keep_alive;
+        delete "/v1/leases/{id}" Write Urgent lease::revoke;
+        post "/v1/leases:renew" Write Renewal holdings::renew [|_| holdings::BODY_BYTES_MAX];
+        post "/v1/leases:watch" Write Normal holdings::watch [|_| holdings::BODY_BYTES_MAX];
+        get "/v1/locks" Read Normal locks::list;
+        get "/v1/locks/{name}" Read Normal locks::look;
+        post "/v1/locks/{name}/acquire" Write Normal locks::acquire;
+        post "/v1/locks/{name}/release" Write Urgent locks::release;
+        get "/v1/elections" Read Normal elections::list;
+        get "/v1/elections/{name}" Read Normal elections::look;
+        post "/v1/elections/{name}/campaign" Write Normal elections::campaign;
+        post "/v1/elections/{name}/proclaim" Write Normal elections::proclaim;
+        post "/v1/elections/{name}/resign" Write Urgent elections::resign;
+        post "/v1/batch" Write Normal shared::batch::batch [|_| BATCH_BYTES_MAX];
 
-        get "/v1/services" Read list::all;
-        get "/v1/services/{name}" Read list::named;
-        get "/v1/services:prometheus" Read list::prometheus;
-        post "/v1/services" Write own::register [|_| REGISTRATION_BYTES_MAX];
-        post "/v1/services:hold" Write own::hold [|_| REGISTRATION_BYTES_MAX];
-        delete "/v1/instances/{id}" Write own::deregister;
-        put "/v1/instances/{id}/maintenance" Write own::begin_maintenance;
-        delete "/v1/instances/{id}/maintenance" Write own::end_maintenance;
-        post "/v1/instances/{id}/heartbeat" Write own::heartbeat;
+        get "/v1/services" Read Normal list::all;
+        get "/v1/services/{name}" Read Normal list::named;
+        get "/v1/services:prometheus" Read Normal list::prometheus;
+        post "/v1/services" Write Normal own::register [|_| REGISTRATION_BYTES_MAX];
+        post "/v1/services:hold" Write Normal own::hold [|_| REGISTRATION_BYTES_MAX];
+        delete "/v1/instances/{id}" Write Urgent own::deregister;
+        put "/v1/instances/{id}/maintenance" Write Normal own::begin_maintenance;
+        delete "/v1/instances/{id}/maintenance" Write Normal own::end_maintenance;
+        post "/v1/instances/{id}/heartbeat" Write Renewal own::heartbeat;
 
-        get "/v1/events" Read events::all;
-        get "/v1/events/{name}" Read events::named;
-        post "/v1/events/{name}" Write events::publish;
-        post "/v1/queries/{name}" Write queries::query;
-        post "/v1/queries/{name}/next" Write queries::next;
-        post "/v1/answers/{id}" Write queries::answer;
-        get "/v1/watch" Read watch::watch, direct;
+        get "/v1/events" Read Normal events::all;
+        get "/v1/events/{name}" Read Normal events::named;
+        post "/v1/events/{name}" Write Normal events::publish;
+        post "/v1/queries/{name}" Write Normal queries::query;
+        post "/v1/queries/{name}/next" Write Normal queries::next;
+        post "/v1/answers/{id}" Write Normal queries::answer;
+        get "/v1/watch" Read Normal watch::watch, direct;
     }
     consul {
-        get "/v1/agent/self" Read agent::this;
-        get "/v1/agent/members" Read agent::members;
-        get "/v1/agent/services" Read agent::services;
-        get "/v1/agent/checks" Read checks::list;
-        get "/v1/agent/service/{*id}" Read agent::service;
-        get "/v1/agent/health/service/id/{*id}" Read agent::health_by_id;
-        get "/v1/agent/health/service/name/{*name}" Read agent::health_by_name;
-        put "/v1/agent/service/register" Write agent::register [|_| REGISTRATION_BYTES_MAX];
-        put "/v1/agent/service/deregister/{*id}" Write agent::deregister;
-        put "/v1/agent/service/maintenance/{*id}" Write agent::maintenance;
-        put "/v1/agent/maintenance" Write agent::node_maintenance;
-        put "/v1/agent/check/register" Write checks::register [|_| REGISTRATION_BYTES_MAX];
-        put "/v1/agent/check/deregister/{*id}" Write checks::deregister;
-        put "/v1/agent/check/pass/{*id}" Write checks::pass;
-        put "/v1/agent/check/warn/{*id}" Write checks::warn;
-        put "/v1/agent/check/fail/{*id}" Write checks::fail;
-        put "/v1/agent/check/update/{*id}" Write checks::update [|_| REGISTRATION_BYTES_MAX];
-        get "/v1/status/leader" Read agent::leader;
-        get "/v1/status/peers" Read agent::peers;
-        get "/v1/catalog/datacenters" Read catalog::datacenters;
-        get "/v1/catalog/nodes" Read catalog::nodes;
-        get "/v1/catalog/node/{*member}" Read catalog::node;
-        get "/v1/catalog/services" Read catalog::services;
-        get "/v1/catalog/service/{*name}" Read catalog::service;
-        get "/v1/health/service/{*name}" Read catalog::health;
-        get "/v1/health/node/{*member}" Read catalog::node_health;
-        get "/v1/health/checks/{*name}" Read catalog::checks;
-        get "/v1/health/state/{*state}" Read catalog::state;
+        get "/v1/agent/self" Read Normal agent::this;
+        get "/v1/agent/members" Read Normal agent::members;
+        get "/v1/agent/services" Read Normal agent::services;
+        get "/v1/agent/checks" Read Normal checks::list;
+        get "/v1/agent/service/{*id}" Read Normal agent::service;
+        get "/v1/agent/health/service/id/{*id}" Read Normal agent::health_by_id;
+        get "/v1/agent/health/service/name/{*name}" Read Normal agent::health_by_name;
+        put "/v1/agent/service/register" Write Normal agent::register [|_| REGISTRATION_BYTES_MAX];
+        put "/v1/agent/service/deregister/{*id}" Write Urgent agent::deregister;
+        put "/v1/agent/service/maintenance/{*id}" Write Normal agent::maintenance;
+        put "/v1/agent/maintenance" Write Normal agent::node_maintenance;
+        put "/v1/agent/check/register" Write Normal checks::register [|_| REGISTRATION_BYTES_MAX];
+        put "/v1/agent/check/deregister/{*id}" Write Urgent checks::deregister;
+        put "/v1/agent/check/pass/{*id}" Write Renewal checks::pass;
+        put "/v1/agent/check/warn/{*id}" Write Renewal checks::warn;
+        put "/v1/agent/check/fail/{*id}" Write Renewal checks::fail;
+        put "/v1/agent/check/update/{*id}" Write Renewal checks::update [|_| REGISTRATION_BYTES_MAX];
+        get "/v1/status/leader" Read Normal agent::leader;
+        get "/v1/status/peers" Read Normal agent::peers;
+        get "/v1/catalog/datacenters" Read Normal catalog::datacenters;
+        get "/v1/catalog/nodes" Read Normal catalog::nodes;
+        get "/v1/catalog/node/{*member}" Read Normal catalog::node;
+        get "/v1/catalog/services" Read Normal catalog::services;
+        get "/v1/catalog/service/{*name}" Read Normal catalog::service;
+        get "/v1/health/service/{*name}" Read Normal catalog::health;
+        get "/v1/health/node/{*member}" Read Normal catalog::node_health;
+        get "/v1/health/checks/{*name}" Read Normal catalog::checks;
+        get "/v1/health/state/{*state}" Read Normal catalog::state;
     }
     store {
-        get "/v1/kv/{*key}" Read keys::get;
-        put "/v1/kv/{*key}" Write keys::put [Limits::request_bytes];
-        delete "/v1/kv/{*key}" Write keys::delete;
-        put "/v1/txn" Read txn::txn [store::txn::bytes_max];
-        put "/v1/session/create" Write sessions::create;
-        put "/v1/session/destroy/{*id}" Write sessions::destroy;
-        put "/v1/session/renew/{*id}" Write sessions::renew;
-        get "/v1/session/info/{*id}" Read sessions::info;
-        get "/v1/session/node/{*name}" Read sessions::of_node;
-        get "/v1/session/list" Read sessions::list;
+        get "/v1/kv/{*key}" Read Normal keys::get;
+        put "/v1/kv/{*key}" Write Normal keys::put [Limits::request_bytes];
+        delete "/v1/kv/{*key}" Write Normal keys::delete;
+        put "/v1/txn" Read Normal txn::txn [store::txn::bytes_max];
+        put "/v1/session/create" Write Normal sessions::create;
+        put "/v1/session/destroy/{*id}" Write Urgent sessions::destroy;
+        put "/v1/session/renew/{*id}" Write Renewal sessions::renew;
+        get "/v1/session/info/{*id}" Read Normal sessions::info;
+        get "/v1/session/node/{*name}" Read Normal sessions::of_node;
+        get "/v1/session/list" Read Normal sessions::list;
     }
     health {
         get "/healthz" health::live;
@@ -272,7 +281,11 @@ fn add(router: Router<App>, path: &str, methods: MethodRouter<App>) -> Router<Ap
 pub fn client_router(app: App) -> Router {
     let router = unguarded(app.clone());
     let app = Some(app);
-    Router::new().fallback_service(Routes { app, router })
+    Router::new().fallback_service(Routes {
+        app,
+        router,
+        priorities: PRIORITIES,
+    })
 }
 
 /// The routes of [`client_router`] without the access check (module `guard`). The server of this
@@ -287,7 +300,7 @@ pub(crate) fn unguarded(app: App) -> Router {
         // Etcd serves its metrics on the client port, so scrapers look for them there.
         .route(
             "/metrics",
-            get(Route::new(Role::Read, |request, app| {
+            get(Route::new(Role::Read, Priority::Normal, |request, app| {
                 Handler::call(health::scrape, request, app)
             })
             .direct()),
@@ -534,6 +547,26 @@ mod tests {
             })
             .collect();
         assert_eq!(described, ROUTES);
+    }
+
+    #[test]
+    fn the_guard_finds_the_priority_of_each_row() {
+        let routes = Routes {
+            app: None,
+            router: Router::new(),
+            priorities: PRIORITIES,
+        };
+        let found = |method: &str, path: &str| {
+            let request = Request::builder().method(&*method.to_uppercase());
+            let path = path.replace("{*", "a/").replace(['{', '}'], "");
+            routes.priority(&request.uri(path).body(Default::default()).unwrap())
+        };
+        for (method, path, priority) in PRIORITIES {
+            assert_eq!(found(method, path), *priority, "{method} {path}");
+            assert_eq!(found(method, &format!("/v1/kv{path}")), Priority::Normal);
+        }
+        assert_eq!(found("put", "/v1/leases/1/more"), Priority::Normal);
+        assert_eq!(found("post", "/v3beta/kv/lease/revoke"), Priority::Urgent);
     }
 
     #[test]

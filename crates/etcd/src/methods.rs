@@ -1,9 +1,10 @@
 //! Methods: the table of all API methods. For each method, the table lists the required
-//! access level and its handler function.
+//! access level, the priority and the handler function.
 
 use std::pin::Pin;
 
 use bytes::Bytes;
+use dui_node::Priority;
 use futures_util::{StreamExt, TryFutureExt};
 use tonic::Status;
 
@@ -22,6 +23,7 @@ pub(crate) struct Method {
     /// The path in the JSON gateway, after `/v3/`. Empty if the gateway does not have the method.
     pub(crate) json: &'static str,
     pub(crate) access: Access,
+    pub(crate) priority: Priority,
     pub(crate) handler: Handler,
 }
 
@@ -84,11 +86,12 @@ macro_rules! handler {
 }
 
 macro_rules! methods {
-    ($($path:literal, $json:literal, $access:ident, $kind:ident $handler:path;)*) => {
+    ($($path:literal, $json:literal, $access:ident, $priority:ident, $kind:ident $handler:path;)*) => {
         &[$(Method {
             path: $path,
             json: $json,
             access: Access::$access,
+            priority: Priority::$priority,
             handler: handler!($kind $handler),
         }),*]
     };
@@ -97,58 +100,58 @@ macro_rules! methods {
 /// All methods. The most frequently used methods come first, because the table is searched
 /// linearly.
 pub(crate) static METHODS: &[Method] = methods! {
-    "/etcdserverpb.KV/Range", "kv/range", Read, Unary kv::range;
-    "/etcdserverpb.KV/Put", "kv/put", Write, Unary kv::put;
-    "/etcdserverpb.KV/Txn", "kv/txn", Write, Unary kv::txn;
-    "/etcdserverpb.KV/DeleteRange", "kv/deleterange", Write, Unary kv::delete;
-    "/etcdserverpb.KV/RangeStream", "", Read, Responses range_stream::range_stream;
-    "/etcdserverpb.KV/Compact", "kv/compaction", Write, Long kv::compact;
-    "/etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive", Write, Each lease::keep_alive;
-    "/etcdserverpb.Lease/LeaseGrant", "lease/grant", Write, Unary lease::grant;
-    "/etcdserverpb.Lease/LeaseRevoke", "lease/revoke", Write, Unary lease::revoke;
-    "/etcdserverpb.Lease/LeaseTimeToLive", "lease/timetolive", Read, Unary lease::time_to_live;
-    "/etcdserverpb.Lease/LeaseLeases", "lease/leases", Read, Unary lease::leases;
-    "/etcdserverpb.Watch/Watch", "watch", Read, Stream watch::watch;
-    "/v3lockpb.Lock/Lock", "lock/lock", Write, Long lock::lock;
-    "/v3lockpb.Lock/Unlock", "lock/unlock", Write, Unary lock::unlock;
-    "/v3electionpb.Election/Campaign", "election/campaign", Write, Long election::campaign;
-    "/v3electionpb.Election/Proclaim", "election/proclaim", Write, Unary election::proclaim;
-    "/v3electionpb.Election/Leader", "election/leader", Read, Unary election::leader;
-    "/v3electionpb.Election/Observe", "election/observe", Read, Responses election::observe;
-    "/v3electionpb.Election/Resign", "election/resign", Write, Unary election::resign;
-    "/etcdserverpb.Cluster/MemberList", "cluster/member/list", Read, Unary cluster::member_list;
-    "/etcdserverpb.Maintenance/Status", "maintenance/status", Read, Unary maintenance::status;
-    "/etcdserverpb.Maintenance/Alarm", "maintenance/alarm", Admin, Unary maintenance::alarm;
-    "/etcdserverpb.Maintenance/Defragment", "maintenance/defragment", Admin, Unary maintenance::defragment;
-    "/etcdserverpb.Maintenance/Hash", "maintenance/hash", Read, Long maintenance::hash;
-    "/etcdserverpb.Maintenance/HashKV", "maintenance/hashkv", Read, Long maintenance::hash_kv;
-    "/etcdserverpb.Maintenance/Snapshot", "maintenance/snapshot", Admin, Responses snapshot::snapshot;
-    "/etcdserverpb.Maintenance/MoveLeader", "maintenance/transfer-leadership", Admin, Unary maintenance::move_leader;
-    "/etcdserverpb.Auth/Authenticate", "auth/authenticate", Anyone, Unary auth::authenticate;
-    "/etcdserverpb.Auth/AuthStatus", "auth/status", Anyone, Unary auth::status;
-    "/etcdserverpb.Auth/AuthEnable", "auth/enable", Admin, Unary auth::enable;
-    "/etcdserverpb.Auth/AuthDisable", "auth/disable", Admin, Unary auth::disable;
-    "/etcdserverpb.Auth/UserAdd", "auth/user/add", Admin, Unary auth::add_user;
-    "/etcdserverpb.Auth/UserGet", "auth/user/get", Read, Unary auth::user;
-    "/etcdserverpb.Auth/UserList", "auth/user/list", Admin, Unary auth::users;
-    "/etcdserverpb.Auth/UserDelete", "auth/user/delete", Admin, Unary auth::delete_user;
-    "/etcdserverpb.Auth/UserChangePassword", "auth/user/changepw", Admin, Unary auth::change_password;
-    "/etcdserverpb.Auth/UserGrantRole", "auth/user/grant", Admin, Unary auth::grant_role;
-    "/etcdserverpb.Auth/UserRevokeRole", "auth/user/revoke", Admin, Unary auth::revoke_role;
-    "/etcdserverpb.Auth/RoleAdd", "auth/role/add", Admin, Unary auth::add_role;
-    "/etcdserverpb.Auth/RoleGet", "auth/role/get", Read, Unary auth::role;
-    "/etcdserverpb.Auth/RoleList", "auth/role/list", Admin, Unary auth::roles;
-    "/etcdserverpb.Auth/RoleDelete", "auth/role/delete", Admin, Unary auth::delete_role;
-    "/etcdserverpb.Auth/RoleGrantPermission", "auth/role/grant", Admin, Unary auth::grant_permission;
-    "/etcdserverpb.Auth/RoleRevokePermission", "auth/role/revoke", Admin, Unary auth::revoke_permission;
-    "/dui.KV/Once", "", Write, Unary once::once;
-    "/dui.KV/Adopt", "dui/adopt", Admin, Unary kv::adopt;
-    "/dui.Lock/Wait", "", Write, Long lock::wait;
-    "/dui.Lock/Look", "", Read, Long lock::look;
-    "/dui.Lock/List", "", Read, Long lock::list;
-    "/dui.Managers/Backup", "", Admin, Responses backup::backup;
-    "/grpc.health.v1.Health/Check", "", Anyone, Unary health::check;
-    "/grpc.health.v1.Health/Watch", "", Anyone, Responses health::watch;
+    "/etcdserverpb.KV/Range", "kv/range", Read, Normal, Unary kv::range;
+    "/etcdserverpb.KV/Put", "kv/put", Write, Normal, Unary kv::put;
+    "/etcdserverpb.KV/Txn", "kv/txn", Write, Normal, Unary kv::txn;
+    "/etcdserverpb.KV/DeleteRange", "kv/deleterange", Write, Normal, Unary kv::delete;
+    "/etcdserverpb.KV/RangeStream", "", Read, Normal, Responses range_stream::range_stream;
+    "/etcdserverpb.KV/Compact", "kv/compaction", Write, Urgent, Long kv::compact;
+    "/etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive", Write, Renewal, Each lease::keep_alive;
+    "/etcdserverpb.Lease/LeaseGrant", "lease/grant", Write, Normal, Unary lease::grant;
+    "/etcdserverpb.Lease/LeaseRevoke", "lease/revoke", Write, Urgent, Unary lease::revoke;
+    "/etcdserverpb.Lease/LeaseTimeToLive", "lease/timetolive", Read, Normal, Unary lease::time_to_live;
+    "/etcdserverpb.Lease/LeaseLeases", "lease/leases", Read, Normal, Unary lease::leases;
+    "/etcdserverpb.Watch/Watch", "watch", Read, Normal, Stream watch::watch;
+    "/v3lockpb.Lock/Lock", "lock/lock", Write, Normal, Long lock::lock;
+    "/v3lockpb.Lock/Unlock", "lock/unlock", Write, Urgent, Unary lock::unlock;
+    "/v3electionpb.Election/Campaign", "election/campaign", Write, Normal, Long election::campaign;
+    "/v3electionpb.Election/Proclaim", "election/proclaim", Write, Normal, Unary election::proclaim;
+    "/v3electionpb.Election/Leader", "election/leader", Read, Normal, Unary election::leader;
+    "/v3electionpb.Election/Observe", "election/observe", Read, Normal, Responses election::observe;
+    "/v3electionpb.Election/Resign", "election/resign", Write, Urgent, Unary election::resign;
+    "/etcdserverpb.Cluster/MemberList", "cluster/member/list", Read, Normal, Unary cluster::member_list;
+    "/etcdserverpb.Maintenance/Status", "maintenance/status", Read, Normal, Unary maintenance::status;
+    "/etcdserverpb.Maintenance/Alarm", "maintenance/alarm", Admin, Urgent, Unary maintenance::alarm;
+    "/etcdserverpb.Maintenance/Defragment", "maintenance/defragment", Admin, Normal, Unary maintenance::defragment;
+    "/etcdserverpb.Maintenance/Hash", "maintenance/hash", Read, Normal, Long maintenance::hash;
+    "/etcdserverpb.Maintenance/HashKV", "maintenance/hashkv", Read, Normal, Long maintenance::hash_kv;
+    "/etcdserverpb.Maintenance/Snapshot", "maintenance/snapshot", Admin, Normal, Responses snapshot::snapshot;
+    "/etcdserverpb.Maintenance/MoveLeader", "maintenance/transfer-leadership", Admin, Normal, Unary maintenance::move_leader;
+    "/etcdserverpb.Auth/Authenticate", "auth/authenticate", Anyone, Normal, Unary auth::authenticate;
+    "/etcdserverpb.Auth/AuthStatus", "auth/status", Anyone, Normal, Unary auth::status;
+    "/etcdserverpb.Auth/AuthEnable", "auth/enable", Admin, Normal, Unary auth::enable;
+    "/etcdserverpb.Auth/AuthDisable", "auth/disable", Admin, Normal, Unary auth::disable;
+    "/etcdserverpb.Auth/UserAdd", "auth/user/add", Admin, Urgent, Unary auth::add_user;
+    "/etcdserverpb.Auth/UserGet", "auth/user/get", Read, Normal, Unary auth::user;
+    "/etcdserverpb.Auth/UserList", "auth/user/list", Admin, Normal, Unary auth::users;
+    "/etcdserverpb.Auth/UserDelete", "auth/user/delete", Admin, Urgent, Unary auth::delete_user;
+    "/etcdserverpb.Auth/UserChangePassword", "auth/user/changepw", Admin, Urgent, Unary auth::change_password;
+    "/etcdserverpb.Auth/UserGrantRole", "auth/user/grant", Admin, Urgent, Unary auth::grant_role;
+    "/etcdserverpb.Auth/UserRevokeRole", "auth/user/revoke", Admin, Urgent, Unary auth::revoke_role;
+    "/etcdserverpb.Auth/RoleAdd", "auth/role/add", Admin, Urgent, Unary auth::add_role;
+    "/etcdserverpb.Auth/RoleGet", "auth/role/get", Read, Normal, Unary auth::role;
+    "/etcdserverpb.Auth/RoleList", "auth/role/list", Admin, Normal, Unary auth::roles;
+    "/etcdserverpb.Auth/RoleDelete", "auth/role/delete", Admin, Urgent, Unary auth::delete_role;
+    "/etcdserverpb.Auth/RoleGrantPermission", "auth/role/grant", Admin, Urgent, Unary auth::grant_permission;
+    "/etcdserverpb.Auth/RoleRevokePermission", "auth/role/revoke", Admin, Urgent, Unary auth::revoke_permission;
+    "/dui.KV/Once", "", Write, Normal, Unary once::once;
+    "/dui.KV/Adopt", "dui/adopt", Admin, Normal, Unary kv::adopt;
+    "/dui.Lock/Wait", "", Write, Normal, Long lock::wait;
+    "/dui.Lock/Look", "", Read, Normal, Long lock::look;
+    "/dui.Lock/List", "", Read, Normal, Long lock::list;
+    "/dui.Managers/Backup", "", Admin, Normal, Responses backup::backup;
+    "/grpc.health.v1.Health/Check", "", Anyone, Normal, Unary health::check;
+    "/grpc.health.v1.Health/Watch", "", Anyone, Normal, Responses health::watch;
 };
 
 /// Methods of etcd that dui lacks, because a `dui` command does their job. Each entry has a path
@@ -229,6 +232,14 @@ impl Found {
             Self::Method(method) => Some(method.access),
             Self::Command(_) => Some(Access::Anyone),
             Self::Nothing => None,
+        }
+    }
+
+    /// `None` if dui does not have the method.
+    pub(crate) fn priority(self) -> Option<Priority> {
+        match self {
+            Self::Method(method) => Some(method.priority),
+            _ => None,
         }
     }
 

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use dui_kv::{Body, Header, Limits, Response};
 use dui_node::consistent::Consistent;
 use dui_node::service::{Identity, Sender, Service};
-use dui_node::{Budget, Consumer, Handle, HandleError};
+use dui_node::{Budget, Consumer, Handle, HandleError, Priority};
 use http::HeaderMap;
 use tonic::Status;
 
@@ -125,6 +125,16 @@ impl Etcd {
     pub fn acting_for(self, identity: Arc<Identity>) -> Self {
         Self {
             service: self.service.acting_for(identity),
+            ..self
+        }
+    }
+
+    /// Returns a handle for a call with this [priority](Self::priority).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_priority(self, priority: Priority) -> Self {
+        Self {
+            service: self.service.with_priority(priority),
             ..self
         }
     }

@@ -125,10 +125,10 @@ impl Budget {
     }
 
     /// The same as [`Self::request`], but the account can use a further 1/32 of the budget. It is
-    /// for renewals, which must pass when other requests have used up their part. With 1/16, the
-    /// share of one client would leave nothing for the writes of others.
+    /// for renewals and urgent requests, which must pass when the others have used up their part.
+    /// With 1/16, the share of one client would leave nothing for the writes of others.
     #[doc(hidden)]
-    pub fn renewing(&self, consumer: Option<Consumer>) -> Account {
+    pub fn urgent(&self, consumer: Option<Consumer>) -> Account {
         self.account(self.0.bytes_max / 32 * 25, consumer)
     }
 

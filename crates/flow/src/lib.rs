@@ -27,6 +27,8 @@ pub mod passes;
 #[doc(hidden)]
 pub mod peer_port;
 #[doc(hidden)]
+pub mod priority;
+#[doc(hidden)]
 pub mod rounds;
 #[doc(hidden)]
 pub mod turns;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use dui_core::mutex::lock;
 use dui_flow::client_shares::Consumer;
 use dui_flow::ledger::{Ledger, REQUEST_COST};
+use dui_flow::priority::Priority;
 use dui_flow::turns::Turn;
 use dui_kv::{Change, Response, Store};
 use futures_util::future::BoxFuture;
@@ -20,6 +21,7 @@ use crate::state::{Leader, entries_of};
 #[derive(Default)]
 pub struct Writer<'a> {
     pub client: Option<Consumer>,
+    pub priority: Priority,
     /// The longest wait for a turn.
     pub patience: Option<Duration>,
     pub ledger: Option<&'a Ledger>,
@@ -33,6 +35,7 @@ impl Leader {
         self: &Arc<Self>,
         Writer {
             client,
+            priority,
             patience,
             ledger,
         }: Writer<'_>,
@@ -48,7 +51,7 @@ impl Leader {
             _alone = writes.users.write().await;
             None
         } else {
-            let line = (client.clone(), is_urgent(&change));
+            let line = (client.clone(), priority);
             let turn = writes
                 .turn(&*self.shell, line, cost, patience.unwrap_or(Duration::MAX))
                 .await?;
@@ -108,16 +111,5 @@ impl Drop for Unfinished<'_> {
         if let Some(writing) = self.1.take() {
             self.0.spawn(Box::pin(async { _ = writing.await }));
         }
-    }
-}
-
-/// Another client may wait for the end of a lease, and an operator can share a client's address.
-fn is_urgent(change: &Change) -> bool {
-    match change {
-        Change::Once(once) => once.change.iter().any(is_urgent),
-        _ => matches!(
-            change,
-            Change::Revoke(_) | Change::Compact(_) | Change::Alarm(_)
-        ),
     }
 }

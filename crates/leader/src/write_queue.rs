@@ -6,6 +6,7 @@ use std::time::Duration;
 use dui_core::Mono;
 use dui_core::mutex::lock;
 use dui_flow::client_shares::Consumer;
+use dui_flow::priority::Priority;
 use dui_flow::turns::{Turn, Turns};
 use tokio::sync::RwLock;
 use tokio::time::timeout;
@@ -18,8 +19,8 @@ use crate::shell::Shell;
 const LONG_WAIT: Duration = Duration::from_secs(1);
 const CROWDED_FOR: Duration = Duration::from_secs(5);
 
-/// A client, and whether this is its line for what must not wait behind its own writes.
-type Line = (Option<Consumer>, bool);
+/// A client waits in one line for each priority.
+type Line = (Option<Consumer>, Priority);
 
 #[derive(Debug)]
 pub(crate) struct WriteQueue {

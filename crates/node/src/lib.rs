@@ -65,6 +65,8 @@ pub use dui_flow::descriptors::{Descriptors, raise_file_limit};
 pub use dui_flow::memory_lane::Claim;
 pub use dui_flow::pace::Pace;
 #[doc(hidden)]
+pub use dui_flow::priority::Priority;
+#[doc(hidden)]
 pub use dui_flow::turns::{Turn, Turns};
 pub use dui_kv as kv;
 pub use dui_managers as consensus;

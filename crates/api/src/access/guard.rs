@@ -29,13 +29,13 @@ use axum::http::header::{HOST, ORIGIN};
 use axum::http::{HeaderMap, Method, StatusCode, Version};
 use axum::response::{IntoResponse, Response};
 use dui_client::Code;
-use dui_node::Consumer;
 use dui_node::service::Error;
+use dui_node::{Consumer, Priority};
 use tower_service::Service;
 
 use crate::access::auth::{Credential, Policy, Principal, TOKEN_START, User};
 use crate::access::own_host;
-use crate::access::renewal::{renewer, renews};
+use crate::access::priority::{Row, of_route};
 use crate::access::sender::peer;
 use crate::access::shown::{Shown, bearer};
 use crate::access::users::Remembered;
@@ -62,6 +62,7 @@ pub(crate) struct Routes {
     /// The node that the guard protects, or `None` if the port has no guard.
     pub(crate) app: Option<App>,
     pub(crate) router: Router,
+    pub(crate) priorities: &'static [Row],
 }
 
 impl Service<Request> for Routes {
@@ -90,6 +91,7 @@ struct Verdict {
     app: App,
     began: Instant,
     call: Option<Call>,
+    priority: Priority,
     stage: Stage,
 }
 
@@ -117,16 +119,26 @@ impl Routes {
         self.check(request).answer()
     }
 
+    pub(crate) fn priority(&self, request: &Request) -> Priority {
+        priority_of(self.priorities, Call::of(request), request)
+    }
+
     /// Decides whether a request is served.
     pub(crate) fn check(self, mut request: Request) -> Checked {
-        let Self { app, router } = self;
+        let Self {
+            app,
+            router,
+            priorities,
+        } = self;
         let verdict = app.map(|app| {
             let (began, call) = (Instant::now(), Call::of(&request));
-            let stage = decide(&app, call.as_ref(), &mut request);
+            let priority = priority_of(priorities, call, &request);
+            let stage = decide(&app, call.as_ref(), priority, &mut request);
             Verdict {
                 app,
                 began,
                 call,
+                priority,
                 stage,
             }
         });
@@ -160,6 +172,7 @@ impl Checked {
             app,
             began,
             call,
+            priority,
             stage,
         }) = verdict
         else {
@@ -170,7 +183,7 @@ impl Checked {
             // This is rare, so its future must not enlarge that of every request.
             Stage::Asking { credential, .. } => Box::pin(user_of(&app, credential))
                 .await
-                .and_then(|user| admit(&app, call.as_ref(), user, &mut request)),
+                .and_then(|user| admit(&app, call.as_ref(), priority, user, &mut request)),
         };
         let wants_body = request.method() != Method::HEAD;
         let reads = reads(call.as_ref(), &request);
@@ -218,21 +231,27 @@ impl Checked {
     }
 }
 
+fn priority_of(rows: &[Row], call: Option<Call>, request: &Request) -> Priority {
+    call.map_or_else(|| of_route(rows, request), |call| call.priority)
+}
+
 /// Whether a request changes nothing.
 fn reads(call: Option<&Call>, request: &Request) -> bool {
     call.map_or_else(|| request.method().is_safe(), Call::reads)
 }
 
 /// Decides what can be decided without waiting.
-fn decide(app: &App, call: Option<&Call>, request: &mut Request) -> Stage {
+fn decide(app: &App, call: Option<&Call>, priority: Priority, request: &mut Request) -> Stage {
     super::shown::adopt_token_of_query(request);
     own_host::adopt_default_token(app, call, request);
     let credential = Shown::of(call, request).of_user(&app.policy());
     let Some(credential) = credential.filter(|_| !call.is_some_and(Call::is_open)) else {
-        return Stage::Decided(admit(app, call, None, request));
+        return Stage::Decided(admit(app, call, priority, None, request));
     };
     match app.users().recall(&credential, app.etcd().service()) {
-        Remembered::Current(user) => Stage::Decided(admit(app, call, Some(user), request)),
+        Remembered::Current(user) => {
+            Stage::Decided(admit(app, call, priority, Some(user), request))
+        }
         remembered => Stage::Asking {
             credential,
             was_valid: matches!(remembered, Remembered::Outdated),
@@ -257,6 +276,7 @@ async fn user_of(app: &App, credential: Credential) -> Result<Option<Arc<User>>,
 fn admit(
     app: &App,
     call: Option<&Call>,
+    priority: Priority,
     user: Option<Arc<User>>,
     request: &mut Request,
 ) -> Result<Passed, Refusal> {
@@ -279,7 +299,7 @@ fn admit(
             app.handle()
                 .budget()
                 .note_request(stranger.as_ref(), 0, true);
-            check_rate(app, stranger.as_ref())?;
+            check_rate(app, stranger.as_ref(), Priority::Normal)?;
             return Err(refusal);
         }
     };
@@ -292,10 +312,10 @@ fn admit(
     let connection = request.extensions().get::<Connection>();
     let kind = match reads(call, request) {
         true => Kind::Read,
-        false if renews(request) => Kind::Renewal,
+        false if priority != Priority::Normal => Kind::Urgent,
         false => Kind::Write,
     };
-    check_limits(app, consumer.as_ref(), connection, kind).inspect_err(count)?;
+    check_limits(app, consumer.as_ref(), connection, priority).inspect_err(count)?;
     let has_principal = client.is_some();
     let in_flight = match has_principal {
         true => InFlight::new(app.handle().budget(), consumer.clone(), connection, kind)
@@ -342,21 +362,20 @@ fn consumer(client: Option<&Principal>, request: &Request) -> Option<Consumer> {
     }
 }
 
-/// Returns a refusal if the client has too many connections, or sends too many requests. Its
-/// renewals have the same limits once more.
+/// Returns a refusal if the client has too many connections, or sends too many requests.
 fn check_limits(
     app: &App,
     client: Option<&Consumer>,
     connection: Option<&Connection>,
-    kind: Kind,
+    priority: Priority,
 ) -> Result<(), Refusal> {
-    let renewer = client.filter(|_| kind == Kind::Renewal).map(renewer);
     if let (Some(Consumer::Named(name)), Some(connection)) = (client, connection) {
         let place = &connection.place;
-        let has_place = match &renewer {
-            None => place.belongs_to(name),
-            // The client's later requests on this connection may find no other place.
-            Some(renewer) => place.is_of(name) || place.belongs_to(renewer),
+        let has_place = match priority {
+            Priority::Normal => place.belongs_to(name),
+            // These count as another client, since no token has a colon. But the client's later
+            // requests on this connection may find no other place.
+            _ => place.is_of(name) || place.belongs_to(&format!("urgent:{name}").into()),
         };
         if !has_place {
             let detail = format!(
@@ -365,15 +384,17 @@ fn check_limits(
             return Err(Refusal::new(Code::Overloaded, detail));
         }
     }
-    check_rate(app, renewer.map(Consumer::Named).as_ref().or(client))
+    check_rate(app, client, priority)
 }
 
-fn check_rate(app: &App, client: Option<&Consumer>) -> Result<(), Refusal> {
+fn check_rate(app: &App, client: Option<&Consumer>, priority: Priority) -> Result<(), Refusal> {
     match app.rates().zip(client) {
-        Some((rates, client)) if !rates.admit(client, Instant::now()) => Err(Refusal::new(
-            Code::TooManyRequests,
-            "this client sends more requests per second than the node allows (--requests-per-second): send fewer, or combine many operations in one request (POST /v1/batch)",
-        )),
+        Some((rates, client)) if !rates.admit(client, priority, Instant::now()) => {
+            Err(Refusal::new(
+                Code::TooManyRequests,
+                "this client sends more requests per second than the node allows (--requests-per-second): send fewer, or combine many operations in one request (POST /v1/batch)",
+            ))
+        }
         _ => Ok(()),
     }
 }

@@ -3,7 +3,7 @@
 //! The node stores a timestamp for each client. With a limit of N requests per second, each request
 //! advances this timestamp by 1/N seconds. If the timestamp would then be more than a second ahead
 //! of the clock, the request is refused. This margin of one second lets a client send N requests in
-//! one burst.
+//! one burst. Each priority has a timestamp of its own.
 //!
 //! Source: the generic cell rate algorithm, ITU-T I.371.
 
@@ -12,12 +12,14 @@ use std::num::NonZeroU32;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use dui_node::Consumer;
 use dui_node::core::mutex::lock;
+use dui_node::{Consumer, Priority};
 
-/// The maximum number of clients whose request rate is tracked. When this number is reached,
-/// clients that have sent nothing for a second are removed.
-const CLIENTS_MAX: usize = 10_000;
+/// The most timestamps: those of 10,000 clients. When this number is reached, those in the past are
+/// removed.
+const CLIENTS_MAX: usize = 30_000;
+/// A program that ends releases at once what it has taken one by one.
+const URGENT_MARGIN: Duration = Duration::from_secs(60);
 
 /// Limits the request rate of each client.
 #[derive(Debug)]
@@ -25,7 +27,7 @@ pub(crate) struct Rates {
     /// One second divided by the rate limit. Each allowed request advances its client's timestamp
     /// in `paid_until` by this time.
     part: Duration,
-    paid_until: Mutex<HashMap<Consumer, Instant>>,
+    paid_until: Mutex<HashMap<(Consumer, Priority), Instant>>,
 }
 
 impl Rates {
@@ -37,11 +39,16 @@ impl Rates {
     }
 
     /// Counts a request of this client. Returns `false` if the request exceeds the rate limit.
-    pub(crate) fn admit(&self, client: &Consumer, now: Instant) -> bool {
+    pub(crate) fn admit(&self, client: &Consumer, priority: Priority, now: Instant) -> bool {
+        let margin = match priority {
+            Priority::Urgent => URGENT_MARGIN,
+            Priority::Normal | Priority::Renewal => Duration::from_secs(1),
+        };
+        let key = (client.clone(), priority);
         let mut paid_until = lock(&self.paid_until);
-        if let Some(until) = paid_until.get_mut(client) {
+        if let Some(until) = paid_until.get_mut(&key) {
             let next = (*until).max(now) + self.part;
-            let fits = next <= now + Duration::from_secs(1);
+            let fits = next <= now + margin;
             if fits {
                 *until = next;
             }
@@ -52,7 +59,7 @@ impl Rates {
         }
         // If the table is still full, the request of this client is allowed and not counted.
         if paid_until.len() < CLIENTS_MAX {
-            paid_until.insert(client.clone(), now + self.part);
+            paid_until.insert(key, now + self.part);
         }
         true
     }
@@ -74,24 +81,43 @@ mod tests {
     #[test]
     fn a_client_may_send_its_requests_at_once_and_then_in_their_turn() {
         let (rates, start) = (rates(10), Instant::now());
-        let admitted = |at| (0..50).filter(|_| rates.admit(&client(1), at)).count();
+        let admitted = |at| {
+            (0..50)
+                .filter(|_| rates.admit(&client(1), Priority::Normal, at))
+                .count()
+        };
         assert_eq!(admitted(start), 10);
         assert_eq!(admitted(start + Duration::from_millis(50)), 0);
         assert_eq!(admitted(start + Duration::from_millis(300)), 3);
         assert_eq!(admitted(start + Duration::from_secs(60)), 10);
-        assert!(rates.admit(&client(2), start), "another client has its own");
+        assert!(
+            rates.admit(&client(2), Priority::Normal, start),
+            "another client has its own"
+        );
+    }
+
+    #[test]
+    fn a_flood_of_one_priority_leaves_the_others_their_rate() {
+        let (rates, now) = (rates(2), Instant::now());
+        let admitted = |it| {
+            (0..500)
+                .filter(|_| rates.admit(&client(1), it, now))
+                .count()
+        };
+        let all = [Priority::Normal, Priority::Urgent, Priority::Renewal];
+        assert_eq!(all.map(admitted), [2, 120, 2]);
     }
 
     #[test]
     fn clients_that_are_silent_are_forgotten() {
         let (rates, start) = (rates(1), Instant::now());
         for number in 0..CLIENTS_MAX + 10 {
-            assert!(rates.admit(&client(number), start));
+            assert!(rates.admit(&client(number), Priority::Normal, start));
         }
         assert_eq!(rates.paid_until.lock().unwrap().len(), CLIENTS_MAX);
-        assert!(!rates.admit(&client(0), start));
+        assert!(!rates.admit(&client(0), Priority::Normal, start));
         let later = start + Duration::from_secs(2);
-        assert!(rates.admit(&client(CLIENTS_MAX), later));
+        assert!(rates.admit(&client(CLIENTS_MAX), Priority::Normal, later));
         assert_eq!(rates.paid_until.lock().unwrap().len(), 1);
     }
 }

@@ -10,6 +10,7 @@ use axum::http::{HeaderMap, HeaderValue, Version};
 use axum::response::Response;
 use dui_client::Code;
 use dui_etcd::{Access, Etcd, Length, MethodId, Problem};
+use dui_node::Priority;
 use serde_json::json;
 use tonic::Status;
 
@@ -22,6 +23,7 @@ pub(crate) struct Call {
     /// The role that the client needs.
     pub(super) access: Access,
     pub(super) length: Length,
+    pub(crate) priority: Priority,
     /// The method of a gRPC call.
     pub(super) method: Option<MethodId>,
 }
@@ -58,6 +60,7 @@ impl Call {
             protocol,
             access,
             length,
+            priority: Etcd::priority(path),
             method: MethodId::of(path).filter(|_| protocol == Protocol::Grpc),
         })
     }

@@ -9,7 +9,7 @@ use axum::extract::Request;
 use axum::response::Response;
 use dui_client::Code;
 use dui_etcd::{Access, Caller, Etcd, Length, in_json};
-use dui_node::Buffer;
+use dui_node::{Buffer, Priority};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
@@ -18,7 +18,6 @@ use super::call::{Call, Protocol};
 use super::received::Received;
 use crate::access::auth::{Principal, Role};
 use crate::access::permission::check_role;
-use crate::access::renewal::renews;
 use crate::access::sender::{client, identity, peer};
 use crate::app::App;
 use crate::exchange::body;
@@ -45,6 +44,7 @@ pub(crate) async fn handle(
         protocol,
         access,
         length,
+        priority,
         ..
     } = call;
     let command = match needs(access) {
@@ -58,7 +58,7 @@ pub(crate) async fn handle(
     });
     let in_flight = InFlight::of(request.extensions());
     let mut slots = Slots::default();
-    let is_limited = protocol == Protocol::Json && !renews(&request);
+    let is_limited = protocol == Protocol::Json && priority == Priority::Normal;
     if is_limited
         && access != Access::Anyone
         && let Some(turns) = app.gateway()
@@ -69,7 +69,9 @@ pub(crate) async fn handle(
     let consumer = in_flight.clone().and_then(InFlight::into_client);
     let address = peer(&request);
     let etcd = app.etcd().for_caller(Caller { consumer, address });
-    let etcd = etcd.acting_for(identity(request.extensions()));
+    let etcd = etcd
+        .acting_for(identity(request.extensions()))
+        .with_priority(priority);
     let bytes_max = app.handle().request_limits().message_bytes();
     let request = request.map(|body| Received::new(body, call, in_flight.clone(), bytes_max));
     let answering = async {

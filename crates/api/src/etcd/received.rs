@@ -237,6 +237,7 @@ mod tests {
     async fn only_a_stream_may_stay_open_behind_a_message() {
         for (length, is_stream) in [(Length::Short, false), (Length::Stream, true)] {
             let call = Call {
+                priority: dui_node::Priority::Normal,
                 method: None,
                 protocol: Protocol::Grpc,
                 access: dui_etcd::Access::Read,

@@ -66,8 +66,8 @@ pub(crate) enum Kind {
     /// It changes nothing.
     Read,
     Write,
-    /// See [`renewal`](crate::access::renewal).
-    Renewal,
+    /// Its [priority](dui_node::Priority) is above normal.
+    Urgent,
 }
 
 /// The memory that one request takes from the budget. The memory is released when the last clone of
@@ -111,7 +111,7 @@ impl InFlight {
             account: match kind {
                 Kind::Read => budget.yielding(client),
                 Kind::Write => budget.request(client),
-                Kind::Renewal => budget.renewing(client),
+                Kind::Urgent => budget.urgent(client),
             },
             large_body: OnceLock::new(),
             large_answer: OnceLock::new(),

@@ -17,11 +17,12 @@ use axum::Router;
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use dui_client::Code;
-use dui_node::{Admission, Admitted, Bounds, Budget, Descriptors, FILES_REMEDY, is_out_of_files};
+use dui_node::{
+    Admission, Admitted, Bounds, Budget, Descriptors, FILES_REMEDY, Priority, is_out_of_files,
+};
 use rustls::pki_types::{CertificateDer, UnixTime};
 
 use crate::access::guard::Routes;
-use crate::access::renewal::renews;
 use crate::app::App;
 use crate::etcd::Call;
 use crate::exchange::refusal::Refusal;
@@ -151,6 +152,7 @@ impl Port {
         let routes = Routes {
             app: app.clone(),
             router: router.clone(),
+            priorities: routes::PRIORITIES,
         };
         match served.admit(peer.ip()) {
             Some(place) => Some(Accepted {
@@ -165,16 +167,16 @@ impl Port {
         }
     }
 
-    /// Answers each request with `refusal`, except that `renewing` serves renewals.
+    /// Answers each request with `refusal`, except that `urgent` serves those with a priority.
     fn refuse(
         &self,
         peer: SocketAddr,
         refusal: Refusal,
-        renewing: Option<Routes>,
+        urgent: Option<Routes>,
     ) -> Option<Accepted> {
         let place = self.0.refused.admit(peer.ip())?;
         let router = Router::new().fallback(move |request: Request| async move {
-            match renewing.filter(|_| renews(&request)) {
+            match urgent.filter(|it| it.priority(&request) != Priority::Normal) {
                 Some(routes) => routes.answer(request).await,
                 None => Ok(refusal_of(&request, refusal)),
             }
@@ -182,7 +184,11 @@ impl Port {
         Some(Accepted {
             port: self.clone(),
             tls: self.tls(),
-            routes: Routes { app: None, router },
+            routes: Routes {
+                app: None,
+                router,
+                priorities: &[],
+            },
             place,
             keep_alive: false,
             head_timeout: REFUSED_TIMEOUT,

@@ -16,6 +16,7 @@ use std::future::ready;
 
 use bytes::Bytes;
 use dui_kv::{AlarmAction, AlarmRequest, Limits};
+use dui_node::Priority;
 use dui_node::service::is_read_only;
 use futures_util::{StreamExt, stream};
 use http::header::{ALLOW, CONTENT_TYPE};
@@ -73,6 +74,14 @@ impl Etcd {
         let length = methods::by_path(path).length();
         let length = length.or_else(|| methods::by_json(path).length());
         length.unwrap_or(Length::Short)
+    }
+
+    /// The priority of a call at this path.
+    #[doc(hidden)]
+    pub fn priority(path: &str) -> Priority {
+        let priority = methods::by_path(path).priority();
+        let priority = priority.or_else(|| methods::by_json(path).priority());
+        priority.unwrap_or_default()
     }
 
     /// Answers a request for a [page](Self::is_page), or for a path that begins with

@@ -8,6 +8,7 @@ use dui_core::mutex::lock;
 use dui_flow::client_shares::Consumer;
 use dui_flow::memory_lane::Claim;
 use dui_flow::passes::VISITS_HERE_MAX;
+use dui_flow::priority::Priority;
 use dui_kv::{Header, Limits, Store};
 use dui_leader::Writer;
 use tokio::sync::watch;
@@ -38,6 +39,7 @@ pub struct Service {
     /// `None` for the program that runs the node.
     pub(super) identity: Option<Arc<Identity>>,
     pub(super) timeout: Duration,
+    pub(super) priority: Priority,
     pub(super) is_forwarded: bool,
     /// The timeout at the node that has forwarded the request. An older release does not send it.
     pub(super) senders_timeout: Option<Duration>,
@@ -64,6 +66,7 @@ impl Handle {
             client: None,
             identity: None,
             timeout: TIME_MAX,
+            priority: Priority::Normal,
             answers: None,
             senders_timeout: None,
             is_forwarded: false,
@@ -86,6 +89,13 @@ impl Service {
     #[must_use]
     pub fn for_client(self, client: Option<Consumer>) -> Self {
         Self { client, ..self }
+    }
+
+    /// Makes all requests as steps of a request with this priority.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_priority(self, priority: Priority) -> Self {
+        Self { priority, ..self }
     }
 
     /// Adds each large typed result to `claim` before it is fetched from the leader. A read waits up
@@ -231,6 +241,7 @@ impl Service {
         };
         Writer {
             client: Some(self.caller()),
+            priority: self.priority,
             patience: timeout.map(|it| it - (it / 5).min(Duration::from_secs(1))),
             ledger: Some(self.node().budget.ledger()),
         }

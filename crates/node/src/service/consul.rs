@@ -101,7 +101,7 @@ impl Service {
 }
 
 fn reading(method: Method, is_stale: bool) -> Plan {
-    Plan(
+    Plan::new(
         method,
         if is_stale {
             Needs::Copy
@@ -117,7 +117,7 @@ impl Call for Txn {
 
     fn plan(&self) -> Plan {
         match self.request.writes() {
-            true => Plan(Method::ConsulTxn, Needs::Leader, Effect::Writes),
+            true => Plan::new(Method::ConsulTxn, Needs::Leader, Effect::Writes),
             false => reading(Method::ConsulTxn, self.is_stale),
         }
     }
@@ -207,14 +207,6 @@ impl Call for Read {
 
     fn plan(&self) -> Plan {
         reading(Method::ConsulRead, self.is_stale)
-    }
-
-    fn travels_as(&self) -> Method {
-        match self.subject {
-            // Each renewal of a session begins with this read.
-            Some(Subject::Session(_)) => Method::Renew,
-            _ => Method::ConsulRead,
-        }
     }
 
     fn subject(&self) -> (Method, &[u8]) {

@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use dui_flow::priority::{Priority, URGENT_BYTES_MAX};
 use dui_kv::{
     Adoption, AlarmAction, Body, Change, DeleteRangeRequest, Header, Keys, Limits, Operation,
     PutRequest, Query, Range, RangeRequest, Record, RequestOp, Response, TxnRequest, prefix_range,
@@ -96,9 +97,12 @@ impl Service {
     /// Like [`Self::change`], for a caller that passes the answer on.
     pub async fn write(&self, change: Change) -> Result<Reply, Error> {
         let write = Write::new(change, self.limits())?;
-        let is_counted = write.plan().2 != Effect::Reads && !self.is_forwarded;
+        let is_counted = write.plan().effect != Effect::Reads && !self.is_forwarded;
         let mut pending = Pending(is_counted.then(|| &self.replica().failed_writes));
-        let written = self.call(write).await;
+        let is_too_large =
+            self.priority != Priority::Normal && write.0.encoded_len() > URGENT_BYTES_MAX;
+        let normal = is_too_large.then(|| self.clone().with_priority(Priority::Normal));
+        let written = normal.as_ref().unwrap_or(self).call(write).await;
         if matches!(written, Ok(_) | Err(Error::Refused(_))) {
             pending.0 = None;
         }
@@ -245,7 +249,7 @@ impl Call for RangeRequest {
     }
 
     async fn run(self, service: &Service) -> Result<Reply, Error> {
-        let Plan(_, needs, _) = self.plan();
+        let needs = self.plan().needs;
         service.query(Query::Range(self), needs).await
     }
 }
@@ -254,7 +258,7 @@ impl Call for Adoption {
     type Output = Reply;
 
     fn plan(&self) -> Plan {
-        Plan(Method::Adopt, Needs::Leader, Effect::Writes)
+        Plan::new(Method::Adopt, Needs::Leader, Effect::Writes)
     }
 
     fn encoded(&self) -> Vec<u8> {
@@ -281,7 +285,7 @@ impl Write {
         if let Change::Txn(txn) = &mut change {
             txn.normalize();
         }
-        let writing = |method| Plan(method, Needs::Leader, Effect::Writes);
+        let writing = |method| Plan::new(method, Needs::Leader, Effect::Writes);
         let reserved = || Error::Unsupported("dui: a client cannot make this change".into());
         let plan = match &mut change {
             Change::Put(_) => writing(Method::Put),
@@ -292,18 +296,31 @@ impl Write {
             Change::Revoke(_) => writing(Method::Revoke),
             Change::Grant(_) => writing(Method::Grant),
             Change::Alarm(alarm) if alarm.action() == AlarmAction::Get => {
-                Plan(Method::Alarm, Needs::Leader, Effect::Reads)
+                Plan::new(Method::Alarm, Needs::Leader, Effect::Reads)
             }
             Change::Alarm(_) => writing(Method::Alarm),
             Change::Once(once) => {
                 match Self::new(once.change.take().ok_or_else(reserved)?, limits)? {
-                    read @ Self(_, Plan(.., Effect::Reads)) => return Ok(read),
+                    read @ Self(
+                        _,
+                        Plan {
+                            effect: Effect::Reads,
+                            ..
+                        },
+                    ) => return Ok(read),
                     Self(
                         inner,
-                        Plan(Method::Txn | Method::Compact | Method::Grant | Method::Revoke, ..),
+                        Plan {
+                            method: Method::Txn | Method::Compact | Method::Grant | Method::Revoke,
+                            priority,
+                            ..
+                        },
                     ) => {
                         once.change = Some(inner);
-                        Plan(Method::Once, Needs::Leader, Effect::Idempotent)
+                        Plan {
+                            priority,
+                            ..Plan::new(Method::Once, Needs::Leader, Effect::Idempotent)
+                        }
                     }
                     _ => {
                         return Err(Error::Unsupported(
@@ -359,7 +376,7 @@ impl Call for Write {
     async fn run(self, service: &Service) -> Result<Reply, Error> {
         // If this failed after the write, the caller would conclude that nothing has changed.
         let header = service.header(0)?;
-        let Self(change, Plan(_, needs, effect)) = self;
+        let Self(change, Plan { needs, effect, .. }) = self;
         let response = match change {
             Change::Txn(txn) if effect == Effect::Reads => {
                 return service.query(Query::Txn(txn), needs).await;
@@ -395,8 +412,8 @@ impl Call for Write {
 
 fn reading(method: Method, is_serializable: bool) -> Plan {
     match is_serializable {
-        true => Plan(method, Needs::Copy, Effect::Reads),
-        false => Plan(method, Needs::CurrentCopy, Effect::Reads),
+        true => Plan::new(method, Needs::Copy, Effect::Reads),
+        false => Plan::new(method, Needs::CurrentCopy, Effect::Reads),
     }
 }
 

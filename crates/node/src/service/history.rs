@@ -36,7 +36,7 @@ impl Call for Ask {
             Some(Moment::UnixMs(_) | Moment::AgoMs(_)) => Needs::Leader,
             Some(Moment::Revision(_)) | None => Needs::CurrentCopy,
         };
-        Plan(Method::History, needs, Effect::Reads)
+        Plan::new(Method::History, needs, Effect::Reads)
     }
 
     fn subject(&self) -> (Method, &[u8]) {

@@ -218,7 +218,7 @@ impl Call for LeaseIds {
     type Output = Renewed;
 
     fn plan(&self) -> Plan {
-        Plan(Method::Renew, Needs::Leader, Effect::Idempotent)
+        Plan::new(Method::Renew, Needs::Leader, Effect::Idempotent)
     }
 
     fn encoded(&self) -> Vec<u8> {
@@ -248,7 +248,7 @@ impl Call for LeaseQuery {
     type Output = LeaseState;
 
     fn plan(&self) -> Plan {
-        Plan(Method::TimeToLive, Needs::Leader, Effect::Reads)
+        Plan::new(Method::TimeToLive, Needs::Leader, Effect::Reads)
     }
 
     fn encoded(&self) -> Vec<u8> {
@@ -298,7 +298,7 @@ impl Call for AllLeases {
     type Output = LeaseList;
 
     fn plan(&self) -> Plan {
-        Plan(Method::Leases, Needs::Leader, Effect::Reads)
+        Plan::new(Method::Leases, Needs::Leader, Effect::Reads)
     }
 
     fn encoded(&self) -> Vec<u8> {

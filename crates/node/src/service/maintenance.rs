@@ -106,7 +106,7 @@ impl Call for Backup {
     type Output = Download;
 
     fn plan(&self) -> Plan {
-        Plan(Method::Backup, Needs::Leader, Effect::Reads)
+        Plan::new(Method::Backup, Needs::Leader, Effect::Reads)
     }
 
     fn encoded(&self) -> Vec<u8> {
@@ -136,7 +136,7 @@ impl Call for Snapshot {
     type Output = Download;
 
     fn plan(&self) -> Plan {
-        Plan(Method::Snapshot, Needs::Copy, Effect::Reads)
+        Plan::new(Method::Snapshot, Needs::Copy, Effect::Reads)
     }
 
     fn encoded(&self) -> Vec<u8> {
@@ -173,7 +173,7 @@ impl Call for HashKvRequest {
     type Output = HashKvResponse;
 
     fn plan(&self) -> Plan {
-        Plan(Method::Hash, Needs::Copy, Effect::Reads)
+        Plan::new(Method::Hash, Needs::Copy, Effect::Reads)
     }
 
     fn encoded(&self) -> Vec<u8> {
@@ -200,7 +200,7 @@ impl Call for MoveLeaderRequest {
     type Output = ();
 
     fn plan(&self) -> Plan {
-        Plan(Method::MoveLeader, Needs::Leader, Effect::Writes)
+        Plan::new(Method::MoveLeader, Needs::Leader, Effect::Writes)
     }
 
     fn encoded(&self) -> Vec<u8> {

@@ -9,11 +9,13 @@
 //! A request is repeated if the failed attempt has changed nothing, or if a second execution is
 //! harmless. In all other cases, the caller learns that the outcome is unknown.
 
+use std::borrow::Cow;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_flow::priority::Priority;
 use dui_kv::Error::{NoSpace, TooManyKeys};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -53,12 +55,7 @@ pub(super) trait Call: Clone + Send + Sync {
 
     /// What the log says about the request.
     fn subject(&self) -> Subject<'_> {
-        (self.plan().0, &[])
-    }
-
-    /// The method whose link the request takes.
-    fn travels_as(&self) -> Method {
-        self.plan().0
+        (self.plan().method, &[])
     }
 
     /// The request as another node gets it.
@@ -80,7 +77,23 @@ pub(super) trait Call: Clone + Send + Sync {
 
 /// How a request is routed.
 #[derive(Clone, Copy)]
-pub(super) struct Plan(pub(super) Method, pub(super) Needs, pub(super) Effect);
+pub(super) struct Plan {
+    pub(super) method: Method,
+    pub(super) needs: Needs,
+    pub(super) effect: Effect,
+    pub(super) priority: Priority,
+}
+
+impl Plan {
+    pub(super) fn new(method: Method, needs: Needs, effect: Effect) -> Self {
+        Self {
+            method,
+            needs,
+            effect,
+            priority: method.priority(),
+        }
+    }
+}
 
 /// Which node can carry out a request.
 #[derive(Clone, Copy, PartialEq)]
@@ -107,7 +120,7 @@ struct Timed<'a, C: Call>(&'a Service, &'a C, Instant);
 impl<C: Call> Drop for Timed<'_, C> {
     fn drop(&mut self) {
         let (Self(service, call, _), took) = (&*self, self.2.elapsed());
-        let method = call.plan().0;
+        let method = call.plan().method;
         // The roster waits for all members, and the node's own tasks have no address.
         let waits = method.is_long() || method == Method::Roster;
         if took > SLOW && !waits && service.identity().address().is_some() {
@@ -119,10 +132,27 @@ impl<C: Call> Drop for Timed<'_, C> {
 impl Service {
     /// Carries out a request, here or at the leader.
     pub(super) async fn call<C: Call>(&self, call: C) -> Result<C::Output, Error> {
-        let plan @ Plan(method, needs, effect) = call.plan();
-        let route = (plan, call.travels_as());
+        let plan = call.plan();
+        self.for_plan(plan).route(&call, plan).await
+    }
+
+    /// The service for the steps of a request with this plan.
+    fn for_plan(&self, plan: Plan) -> Cow<'_, Self> {
+        match plan.priority > self.priority {
+            true => Cow::Owned(self.clone().with_priority(plan.priority)),
+            false => Cow::Borrowed(self),
+        }
+    }
+
+    async fn route<C: Call>(&self, call: &C, plan: Plan) -> Result<C::Output, Error> {
+        let Plan {
+            method,
+            needs,
+            effect,
+            ..
+        } = plan;
         let began = Instant::now();
-        let _timed = Timed(self, &call, began);
+        let _timed = Timed(self, call, began);
         let search = self.timeout.min(TIME_MAX);
         let mut tries = Tries::new(effect, began + search);
         let mut is_here = needs != Needs::Leader;
@@ -131,13 +161,13 @@ impl Service {
         loop {
             let known = self.replica().place();
             is_here = is_here && self.consistent.has_copy();
-            let error = match self.path(route, is_here, older, tries.until).await {
+            let error = match self.path(plan, is_here, older, tries.until).await {
                 Ok(path) => {
                     let (node, path) = path.unzip();
                     let sent = method.is_long().then(Instant::now);
                     let is_judged_here = path.is_none();
                     let is_arriving = AtomicBool::new(false);
-                    let attempt = pin!(self.attempt(path, &call, plan, &is_arriving));
+                    let attempt = pin!(self.attempt(path, call, plan, &is_arriving));
                     let error = tokio::select! {
                         biased;
                         answer = attempt => match answer {
@@ -189,12 +219,13 @@ impl Service {
 
     /// Carries out a request that has arrived on a link. Its sender keeps the deadline.
     pub(super) async fn call_here<C: Call>(&self, call: C) -> Result<C::Output, Error> {
-        if call.plan().1 != Needs::Copy {
+        let plan = call.plan();
+        if plan.needs != Needs::Copy {
             self.leader(Instant::now() + ELECTION_MAX).await?;
         }
         let (is_question, (method, key)) = (call.is_question(), call.subject());
         let key = brief(key).to_vec();
-        let answer = call.run(self).await;
+        let answer = call.run(&self.for_plan(plan)).await;
         answer.inspect_err(|error| self.report_unless(is_question, (method, &key), error))
     }
 
@@ -214,7 +245,7 @@ impl Service {
     /// The node that carries out a request, and the way to it. `None` means this node.
     async fn path(
         &self,
-        (Plan(method, needs, _), travels_as): (Plan, Method),
+        Plan { method, needs, .. }: Plan,
         is_here: bool,
         older: Option<NodeId>,
         until: Instant,
@@ -240,7 +271,7 @@ impl Service {
             let path = Box::pin(self.while_leading(node, until, connecting)).await?;
             return Ok(Some((node, path)));
         }
-        let path = self.reach(node, travels_as, until).await?;
+        let path = self.reach(node, method, until).await?;
         if let Path::Older(..) = path {
             self.check_older(method)?;
         }
@@ -262,7 +293,7 @@ impl Service {
             .choose(voters.clone())
             .or(voters.last().copied())
         {
-            match timeout_at(until, state.links.reach(voter, method))
+            match timeout_at(until, state.links.reach(voter, method, self.priority))
                 .await
                 .ok()?
             {
@@ -295,10 +326,15 @@ impl Service {
         until: Instant,
     ) -> Result<Path, Error> {
         let links = &self.state().links;
-        if let Some(link) = links.open(node, method) {
+        if let Some(link) = links.open(node, self.priority) {
             return Ok(Path::Link(link));
         }
-        Box::pin(self.while_leading(node, until, links.reach(node, method).boxed())).await
+        Box::pin(self.while_leading(
+            node,
+            until,
+            links.reach(node, method, self.priority).boxed(),
+        ))
+        .await
     }
 
     async fn while_leading(
@@ -320,7 +356,7 @@ impl Service {
         &self,
         path: Option<Path>,
         call: &C,
-        Plan(method, _, effect): Plan,
+        Plan { method, effect, .. }: Plan,
         is_arriving: &AtomicBool,
     ) -> Result<C::Output, Error> {
         let is_impatient = effect != Effect::Writes && !method.is_long();
@@ -329,7 +365,7 @@ impl Service {
             None => call.clone().run(self).boxed().await,
             Some(Path::Link(link)) => {
                 let mut channel = link.open(method, &self.credentials(), is_impatient);
-                channel.client = self.client.clone();
+                (channel.client, channel.priority) = (self.client.clone(), self.priority);
                 channel.request(&call.encoded()).await.map_err(|error| {
                     match error.is_interruption() {
                         // The leader cannot have executed a request whose end it lacks.

@@ -15,7 +15,7 @@
 //! ```
 //!
 //! A channel sends only as much as its receiver has allowed. So the link is always read, and a slow
-//! client holds up no other one. Clients take turns, and so do the channels of one client.
+//! client holds up no other one. Clients and priorities take turns, and so do the channels of one.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
@@ -26,6 +26,7 @@ use std::{io, mem};
 
 use dui_core::mutex::lock;
 use dui_flow::client_shares::Consumer;
+use dui_flow::priority::Priority;
 use dui_flow::turns::Turns;
 use prost::bytes::{Buf, BufMut, Bytes};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -70,7 +71,7 @@ pub(crate) struct Link {
     /// One permit for each byte that may still be queued.
     room: Semaphore,
     /// Lets one sender at a time wait for `room`.
-    turns: Turns,
+    turns: Turns<(Option<Consumer>, Priority)>,
 }
 
 #[derive(Debug, Default)]
@@ -116,6 +117,7 @@ pub(crate) struct Channel {
     link: Arc<Link>,
     id: u64,
     pub(crate) client: Option<Consumer>,
+    pub(crate) priority: Priority,
 }
 
 /// Takes a new request with its credentials. The method is `None` if only a later version knows it.
@@ -160,6 +162,7 @@ impl Link {
             link: self,
             id,
             client: None,
+            priority: Priority::Normal,
         }
     }
 
@@ -218,6 +221,7 @@ impl Link {
                         Channel {
                             link: self.clone(),
                             client: None,
+                            priority: Priority::Normal,
                             id,
                         },
                         method,
@@ -428,7 +432,7 @@ impl Channel {
             let _turn = self
                 .link
                 .turns
-                .take(self.client.clone(), permits.into())
+                .take((self.client.clone(), self.priority), permits.into())
                 .await;
             self.link
                 .room

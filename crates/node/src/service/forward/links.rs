@@ -1,8 +1,8 @@
 //! Links: opens this node's links to the leader, and finds out whether the leader is too old.
 //!
-//! Renewals have a link of their own. On a thin network, they would otherwise wait in the socket's
-//! buffer behind large values, while their leases expire. If the leader has no room for a second
-//! link, all requests share the first one. So they do on a [detour](super::ways).
+//! Renewals and urgent requests have a link of their own. On a thin network, they would otherwise
+//! wait in the socket's buffer behind large values. If the leader has no room for a second link, all
+//! requests share the first one. So they do on a [detour](super::ways).
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -12,6 +12,7 @@ use std::time::Duration;
 use dui_core::NodeId;
 use dui_core::mutex::lock;
 use dui_flow::peer_port::Purpose;
+use dui_flow::priority::Priority;
 use tokio::io::AsyncReadExt;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -62,7 +63,7 @@ enum Stage {
     Failed(String),
 }
 
-/// A node, and whether the link is the one for renewals.
+/// A node, and whether the link is the one for renewals and urgent requests.
 type Key = (NodeId, bool);
 
 pub(crate) struct Links {
@@ -108,19 +109,24 @@ impl Links {
     }
 
     /// The link to `to`, if it is open.
-    pub(crate) fn open(&self, to: NodeId, method: Method) -> Option<Arc<Link>> {
-        if method == Method::Renew {
+    pub(crate) fn open(&self, to: NodeId, priority: Priority) -> Option<Arc<Link>> {
+        if priority == Priority::Renewal {
             *lock(&self.renewed_at) = Some(Instant::now());
         }
-        match &*lock(&self.all).get(&key(to, method))?.borrow() {
+        match &*lock(&self.all).get(&key(to, priority))?.borrow() {
             Stage::Open(link) if !link.is_closed() => Some(link.clone()),
             _ => None,
         }
     }
 
     /// Connects to `to`. Concurrent callers share one attempt, which outlives them.
-    pub(crate) async fn reach(&self, to: NodeId, method: Method) -> Result<Path, Error> {
-        let mut stages = self.stages(key(to, method));
+    pub(crate) async fn reach(
+        &self,
+        to: NodeId,
+        method: Method,
+        priority: Priority,
+    ) -> Result<Path, Error> {
+        let mut stages = self.stages(key(to, priority));
         let stage = stages.wait_for(|stage| !matches!(stage, Stage::Connecting));
         let stage = stage.await.map_err(|_| Error::Stopped)?.clone();
         match stage {
@@ -165,9 +171,8 @@ impl Links {
     }
 }
 
-fn key(to: NodeId, method: Method) -> Key {
-    // A renewal of a user waits for the verdict on its login.
-    (to, matches!(method, Method::Renew | Method::Rights))
+fn key(to: NodeId, priority: Priority) -> Key {
+    (to, priority != Priority::Normal)
 }
 
 /// `other` has the stages of the other link to the same node, if that one has begun earlier.

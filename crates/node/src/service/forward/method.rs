@@ -1,5 +1,7 @@
 //! Method: the kinds of requests that a node forwards.
 
+use dui_flow::priority::Priority;
+
 /// A kind of forwarded request. Nodes send its number, so the numbers never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[non_exhaustive]
@@ -96,34 +98,66 @@ pub(crate) enum Class {
     Maintenance,
 }
 
+/// How long an answer can take.
+#[derive(PartialEq)]
+enum Length {
+    Short,
+    /// As long as the caller is willing to wait.
+    Long,
+}
+
 impl Method {
-    /// Whether the answer can take as long as the caller is willing to wait.
-    pub(crate) fn is_long(self) -> bool {
-        matches!(
-            self,
-            Self::Compact
-                | Self::Campaign
-                | Self::Wait
-                | Self::Look
-                | Self::List
-                | Self::Command
-                | Self::Hash
-                | Self::Snapshot
-                | Self::Backup
-                | Self::ConsulWait
-        )
+    pub(crate) fn class(self) -> Class {
+        self.row().0
     }
 
-    pub(crate) fn class(self) -> Class {
-        use Method::*;
+    pub(crate) fn is_long(self) -> bool {
+        self.row().1 == Length::Long
+    }
+
+    /// The priority of a request, unless it is a step of one that has a higher priority.
+    pub(crate) fn priority(self) -> Priority {
+        self.row().2
+    }
+
+    fn row(self) -> (Class, Length, Priority) {
+        use {Class::*, Length::*, Priority::*};
         match self {
-            Range | Put | Delete | Txn | Compact | Once | Alarm | Grant | Revoke | Renew
-            | TimeToLive | Leases | Campaign | Leader | Wait | Look | List | Watch | Adopt => {
-                Class::Store
-            }
-            Rights | Login | Accounts | Administer | Command | Roster | ConsulRead | ConsulTxn
-            | ConsulWait | Top | History => Class::Rights,
-            Hash | Snapshot | Backup | MoveLeader => Class::Maintenance,
+            Self::Range => (Store, Short, Normal),
+            Self::Put => (Store, Short, Normal),
+            Self::Delete => (Store, Short, Normal),
+            Self::Txn => (Store, Short, Normal),
+            Self::Compact => (Store, Long, Urgent),
+            Self::Once => (Store, Short, Normal),
+            Self::Alarm => (Store, Short, Urgent),
+            Self::Grant => (Store, Short, Normal),
+            Self::Revoke => (Store, Short, Urgent),
+            Self::Renew => (Store, Short, Renewal),
+            Self::TimeToLive => (Store, Short, Normal),
+            Self::Leases => (Store, Short, Normal),
+            Self::Campaign => (Store, Long, Normal),
+            Self::Leader => (Store, Short, Normal),
+            Self::Wait => (Store, Long, Normal),
+            Self::Look => (Store, Long, Normal),
+            Self::List => (Store, Long, Normal),
+            Self::Watch => (Store, Short, Normal),
+            Self::Adopt => (Store, Short, Normal),
+            // A renewal of a user waits for the check of its login.
+            Self::Rights => (Rights, Short, Urgent),
+            Self::Login => (Rights, Short, Normal),
+            Self::Accounts => (Rights, Short, Normal),
+            Self::Administer => (Rights, Short, Urgent),
+            Self::Command => (Rights, Long, Normal),
+            Self::Hash => (Maintenance, Long, Normal),
+            Self::Snapshot => (Maintenance, Long, Normal),
+            Self::Backup => (Maintenance, Long, Normal),
+            Self::MoveLeader => (Maintenance, Short, Normal),
+            Self::Roster => (Rights, Short, Normal),
+            Self::ConsulRead => (Rights, Short, Normal),
+            Self::ConsulTxn => (Rights, Short, Normal),
+            Self::ConsulWait => (Rights, Long, Normal),
+            Self::Top => (Rights, Short, Normal),
+            Self::History => (Rights, Short, Normal),
         }
     }
 }

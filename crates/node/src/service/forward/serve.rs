@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use dui_flow::budget::Account;
 use dui_flow::memory_lane::Claim;
+use dui_flow::priority::Priority;
 use dui_kv::{Adoption, AuthChange, Change, Once, RangeRequest, TxnRequest};
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt};
@@ -62,7 +63,7 @@ async fn carry(service: Service, mut tunnel: Tunnel) -> std::io::Result<()> {
 }
 
 async fn answer(service: Service, mut channel: Channel, method: Option<Method>) {
-    channel.client = service.client.clone();
+    (channel.client, channel.priority) = (service.client.clone(), service.priority);
     let answered = tokio::select! {
         biased;
         _ = channel.ended() => Ok(()),
@@ -92,7 +93,8 @@ async fn receive(
         return Err(dui_kv::Error::TooLarge.into());
     }
     let budget = &service.node().budget;
-    let is_counted = first.length() > FREE_BYTES && method != Method::Renew;
+    // The method decides, so a sender cannot exempt a large write.
+    let is_counted = first.length() > FREE_BYTES && method.priority() != Priority::Renewal;
     // A transaction shows only after decoding whether it writes.
     let reads = matches!(method, Method::Range | Method::Leader | Method::Look);
     let mut claim = (is_counted && !reads).then(|| budget.writing(service.client.clone()));
@@ -184,7 +186,7 @@ impl<'a> Request<'a> {
 
     fn call<C: Call + 'a>(mut self, call: C) -> Running<'a> {
         Box::pin(async move {
-            let _account = match self.claim.take_if(|_| call.plan().2 == Effect::Reads) {
+            let _account = match self.claim.take_if(|_| call.plan().effect == Effect::Reads) {
                 Some(claim) => Some(apart_from_writes(self.service, claim.bytes())?),
                 None => None,
             };

@@ -114,7 +114,7 @@ impl Call for Campaign {
     type Output = Elected;
 
     fn plan(&self) -> Plan {
-        Plan(Method::Campaign, Needs::Leader, Effect::Writes)
+        Plan::new(Method::Campaign, Needs::Leader, Effect::Writes)
     }
 
     fn subject(&self) -> (Method, &[u8]) {
@@ -140,7 +140,7 @@ impl Call for LeaderOf {
     type Output = Announced;
 
     fn plan(&self) -> Plan {
-        Plan(Method::Leader, Needs::Leader, Effect::Reads)
+        Plan::new(Method::Leader, Needs::Leader, Effect::Reads)
     }
 
     fn subject(&self) -> (Method, &[u8]) {

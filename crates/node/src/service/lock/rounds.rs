@@ -98,7 +98,7 @@ impl Call for Wanted {
     type Output = Round;
 
     fn plan(&self) -> Plan {
-        Plan(Method::Wait, Needs::Leader, Effect::Idempotent)
+        Plan::new(Method::Wait, Needs::Leader, Effect::Idempotent)
     }
 
     fn subject(&self) -> (Method, &[u8]) {

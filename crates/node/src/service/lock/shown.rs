@@ -102,7 +102,7 @@ impl Call for AllQueues {
     type Output = Queues;
 
     fn plan(&self) -> Plan {
-        Plan(Method::List, Needs::Leader, Effect::Reads)
+        Plan::new(Method::List, Needs::Leader, Effect::Reads)
     }
 
     fn encoded(&self) -> Vec<u8> {
@@ -122,7 +122,7 @@ impl Call for Looked {
     type Output = Queue;
 
     fn plan(&self) -> Plan {
-        Plan(Method::Look, Needs::Leader, Effect::Reads)
+        Plan::new(Method::Look, Needs::Leader, Effect::Reads)
     }
 
     fn subject(&self) -> (Method, &[u8]) {

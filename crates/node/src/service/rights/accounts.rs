@@ -84,7 +84,7 @@ impl Call for Asked {
     type Output = Accounts;
 
     fn plan(&self) -> Plan {
-        Plan(Method::Accounts, Needs::CurrentCopy, Effect::Reads)
+        Plan::new(Method::Accounts, Needs::CurrentCopy, Effect::Reads)
     }
 
     fn encoded(&self) -> Vec<u8> {
@@ -128,7 +128,7 @@ impl Call for AuthChange {
     type Output = Accounts;
 
     fn plan(&self) -> Plan {
-        Plan(Method::Administer, Needs::Leader, Effect::Writes)
+        Plan::new(Method::Administer, Needs::Leader, Effect::Writes)
     }
 
     fn encoded(&self) -> Vec<u8> {

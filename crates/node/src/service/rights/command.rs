@@ -107,7 +107,7 @@ impl Call for Command {
     type Output = Outcome;
 
     fn plan(&self) -> Plan {
-        Plan(Method::Command, Needs::Copy, Effect::Writes)
+        Plan::new(Method::Command, Needs::Copy, Effect::Writes)
     }
 
     fn encoded(&self) -> Vec<u8> {

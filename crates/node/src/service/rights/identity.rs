@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use dui_core::NodeId;
 use dui_flow::client_shares::Consumer;
+use dui_flow::priority::Priority;
 use dui_kv::{Auth, AuthError, Level, Rights};
 use prost::Message;
 
@@ -103,6 +104,18 @@ struct Sent {
     is_relay: bool,
     #[prost(uint32, optional, tag = "9")]
     timeout_ms: Option<u32>,
+    #[prost(enumeration = "Priority", tag = "10")]
+    priority: i32,
+}
+
+/// How the leader treats a forwarded request among the others.
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct Treatment {
+    /// Whose limits apply.
+    pub(crate) client: Option<Consumer>,
+    /// An older release does not send it.
+    pub(crate) timeout: Option<Duration>,
+    pub(crate) priority: Priority,
 }
 
 impl Default for Identity {
@@ -248,10 +261,14 @@ impl Identity {
         })
     }
 
-    /// What another node needs to judge the request, and to count it towards `client`.
-    pub(crate) fn encode(&self, client: Option<&Consumer>, timeout: Duration) -> Vec<u8> {
+    /// What another node needs to judge the request, and to let it take its turn.
+    pub(crate) fn encode(&self, treatment: Treatment) -> Vec<u8> {
         let sent = Sent {
-            client: client.map(Consumer::to_label).unwrap_or_default(),
+            client: treatment
+                .client
+                .as_ref()
+                .map(Consumer::to_label)
+                .unwrap_or_default(),
             kind: self.kind.into(),
             name: self.name.as_deref().map(str::to_owned),
             limit: (self.limit != Rights::ALL).then(|| self.limit.encode()),
@@ -263,17 +280,17 @@ impl Identity {
                 None => Vec::new(),
             },
             is_relay: self.via.is_some(),
-            timeout_ms: Some(timeout.as_millis().try_into().unwrap_or(u32::MAX)),
+            timeout_ms: treatment
+                .timeout
+                .map(|it| it.as_millis().try_into().unwrap_or(u32::MAX)),
+            priority: treatment.priority.into(),
         };
         sent.encode_to_vec()
     }
 
     /// The inverse of [`Self::encode`]. An older release sends no bytes, like a program. Bytes that
     /// are not readable stand for a client without rights.
-    pub(crate) fn decode(
-        bytes: &[u8],
-        sender: Sender,
-    ) -> (Self, Option<Consumer>, Option<Duration>) {
+    pub(crate) fn decode(bytes: &[u8], sender: Sender) -> (Self, Treatment) {
         let sent = (bytes.len() <= SENT_BYTES_MAX).then(|| Sent::decode(bytes).ok());
         let sent = sent.flatten().unwrap_or_else(|| Sent {
             kind: Kind::Unknown.into(),
@@ -293,8 +310,12 @@ impl Identity {
                 ..sender.0
             }),
         };
-        let timeout = sent.timeout_ms.map(|ms| Duration::from_millis(ms.into()));
-        (identity, Consumer::from_label(&sent.client), timeout)
+        let treatment = Treatment {
+            client: Consumer::from_label(&sent.client),
+            timeout: sent.timeout_ms.map(|ms| Duration::from_millis(ms.into())),
+            priority: sent.priority.try_into().unwrap_or_default(),
+        };
+        (identity, treatment)
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 
 use dui_kv::{Auth, AuthError, Change, Keys, LeaseGrantRequest, Level, Response, Rights, Store};
 
-use super::identity::{Granted, Identity, Knowledge, Sender, Via};
+use super::identity::{Granted, Identity, Knowledge, Sender, Treatment, Via};
 use super::owner::Owner;
 use super::rules::Doorkeeper;
 use crate::handle::Handle;
@@ -90,16 +90,21 @@ impl Service {
 
     /// What another node needs to serve a request for this service's caller. It has the token.
     pub fn credentials(&self) -> Vec<u8> {
-        self.identity().encode(self.client.as_ref(), self.timeout)
+        self.identity().encode(Treatment {
+            client: self.client.clone(),
+            timeout: Some(self.timeout),
+            priority: self.priority,
+        })
     }
 
     /// The service for a request that `sender` has forwarded with these [`Self::credentials`].
     #[must_use]
     pub fn forwarded_by(self, sender: Sender, credentials: &[u8]) -> Self {
-        let (identity, client, senders_timeout) = Identity::decode(credentials, sender);
+        let (identity, treatment) = Identity::decode(credentials, sender);
         let service = Self {
-            client,
-            senders_timeout,
+            client: treatment.client,
+            senders_timeout: treatment.timeout,
+            priority: treatment.priority,
             ..self.forwarded()
         };
         service.acting_for(identity.into())

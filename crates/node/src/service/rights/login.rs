@@ -89,7 +89,7 @@ impl Call for Login {
     type Output = LoggedIn;
 
     fn plan(&self) -> Plan {
-        Plan(Method::Login, Needs::CurrentCopy, Effect::Reads)
+        Plan::new(Method::Login, Needs::CurrentCopy, Effect::Reads)
     }
 
     fn encoded(&self) -> Vec<u8> {

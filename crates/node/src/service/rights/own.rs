@@ -86,7 +86,7 @@ impl Call for Demand {
     type Output = Verdict;
 
     fn plan(&self) -> Plan {
-        Plan(Method::Rights, Needs::Copy, Effect::Reads)
+        Plan::new(Method::Rights, Needs::Copy, Effect::Reads)
     }
 
     fn encoded(&self) -> Vec<u8> {

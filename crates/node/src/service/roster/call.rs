@@ -234,7 +234,7 @@ impl Call for Ask {
             (Some(Edit::RevokeToken(_)), _) => (Needs::Leader, Effect::Writes),
             (Some(_), _) => (Needs::Leader, Effect::Idempotent),
         };
-        Plan(Method::Roster, needs, effect)
+        Plan::new(Method::Roster, needs, effect)
     }
 
     fn encoded(&self) -> Vec<u8> {

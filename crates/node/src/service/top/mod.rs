@@ -39,7 +39,7 @@ impl Call for Ask {
     type Output = Vec<u8>;
 
     fn plan(&self) -> Plan {
-        Plan(Method::Top, Needs::Copy, Effect::Reads)
+        Plan::new(Method::Top, Needs::Copy, Effect::Reads)
     }
 
     fn encoded(&self) -> Vec<u8> {

@@ -37,7 +37,11 @@ impl Service {
         let (voters, state) = (voters.await.ok()??, self.state());
         let voter = state.sources.choose(voters).filter(|id| *id != leader)?;
         let opening = async {
-            let Path::Link(link) = state.links.reach(voter, Method::Watch).await? else {
+            let Path::Link(link) = state
+                .links
+                .reach(voter, Method::Watch, self.priority)
+                .await?
+            else {
                 return Ok(None);
             };
             let channel = link.open(Method::Watch, &self.credentials(), false);

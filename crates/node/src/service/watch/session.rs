@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use dui_flow::priority::Priority;
 use dui_kv::{Header, Keys, RangeRequest, WatchCreateRequest};
 use futures_util::FutureExt;
 use futures_util::stream::{self, BoxStream, Fuse, StreamExt, TryStreamExt};
@@ -129,7 +130,11 @@ impl Service {
             };
             if self.state().links.has_leases() {
                 // Leases come first: they expire, while events wait in the history.
-                let _ = timeout_at(until, self.state().links.reach(node, Method::Renew)).await;
+                let link = self
+                    .state()
+                    .links
+                    .reach(node, Method::Renew, Priority::Renewal);
+                let _ = timeout_at(until, link).await;
             }
             let asked = Instant::now();
             if let Some((voter, channel)) = self.open_at_follower(node).await {

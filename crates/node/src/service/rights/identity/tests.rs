@@ -24,7 +24,7 @@ impl Knowledge for Manager {
 }
 
 fn sent(identity: &Identity, is_proven: bool) -> Identity {
-    Identity::decode(&identity.encode(None, Duration::ZERO), sender(is_proven)).0
+    Identity::decode(&identity.encode(Treatment::default()), sender(is_proven)).0
 }
 
 fn sender(is_proven: bool) -> Sender {
@@ -143,10 +143,13 @@ fn the_leader_learns_whose_limits_apply_and_where_the_client_is() {
         Some(Consumer::Named("ann".into())),
         Some(Consumer::at(ip)),
     ] {
-        let bytes = Identity::anonymous()
-            .at(Some(ip))
-            .encode(client.as_ref(), Duration::ZERO);
-        let (identity, named, _) = Identity::decode(&bytes, sender(false));
-        assert_eq!((identity.address(), named), (Some(ip), client));
+        let treatment = || Treatment {
+            client: client.clone(),
+            timeout: Some(Duration::from_secs(3)),
+            priority: Priority::Urgent,
+        };
+        let bytes = Identity::anonymous().at(Some(ip)).encode(treatment());
+        let (identity, read) = Identity::decode(&bytes, sender(false));
+        assert_eq!((identity.address(), read), (Some(ip), treatment()));
     }
 }
