@@ -19,7 +19,8 @@ MISTAKE_S_MAX = 300
 MISTAKES = ("skipped-read-index", "early-acknowledgement", "lease-restart", "lost-sessions", "trusted-tail",
             "forgetful-vote", "ignored-hash", "unchecked-snapshot", "hasty-readiness", "assumed-version",
             "ignored-disks", "refused-deletion", "acknowledged-window", "unapplied-read", "minority-read",
-            "stubborn-leader", "lost-stamps", "ignored-hold")
+            "stubborn-leader", "lost-stamps", "ignored-hold", "no-setback", "no-pause", "no-sparing",
+            "no-priority")
 SUMMARY = re.compile(r"(\d+) seeds, (\d+) operations, ([\d.]+) virtual hours, ([\d.]+) s")
 
 

@@ -47,7 +47,9 @@ const CRATES: &[(&str, &[&str])] = &[
         &[
             "dui-core",
             "dui-disk",
+            "dui-flow",
             "dui-kv",
+            "dui-leader",
             "dui-linearizability",
             "dui-managers",
             "dui-raft",

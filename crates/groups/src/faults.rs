@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dui_core::NodeId;
-use dui_kv::{Change, DeleteRangeRequest};
 use dui_raft::simulation::spawn;
 use tokio::time::{Instant, timeout};
 
 use crate::client::{self, KEYS};
+use crate::flood::{Flood, ballast};
 use crate::process::Process;
 use crate::theme::Theme;
+use crate::waiting::CHANGE_MAX;
 use crate::world::{MANAGERS, Trouble, World};
 
 /// The duration of the phase in which faults happen.
@@ -27,8 +28,6 @@ const CALLS: u64 = 12;
 const SPACE_BYTES: u64 = 64 << 10;
 /// The largest record on a bad link, in bytes. It needs several fragments.
 const BALLAST_BYTES: u64 = 60_000;
-/// The longest time to wait for a change of the voters.
-pub(crate) const CHANGE_MAX: Duration = Duration::from_secs(3);
 
 /// Causes one fault after another. Ends early if a rule is broken.
 pub(crate) async fn happen(world: &Arc<World>) {
@@ -45,6 +44,9 @@ pub(crate) async fn happen(world: &Arc<World>) {
         }
         if world.below(4) == 0 {
             spawn(strain_link(world.clone()));
+        }
+        if world.below(16) == 0 {
+            spawn(flood(world.clone()));
         }
         if let Some(victim) = world.any() {
             strike(world, victim);
@@ -115,12 +117,13 @@ async fn strain_link(world: Arc<World>) {
         .await;
 }
 
-/// A change of this size that changes nothing.
-pub(crate) fn ballast(bytes: usize) -> Change {
-    Change::Delete(DeleteRangeRequest {
-        key: vec![b'~'; bytes],
-        ..DeleteRangeRequest::default()
-    })
+/// Lets a client flood a leader, and give up at some point.
+async fn flood(world: Arc<World>) {
+    if let Some(leader) = world.leader() {
+        world.tell(&format!("a client floods {}", leader.id.0));
+        let _flood = Flood::of_writes(&leader, "flooder", 20);
+        world.wait(EVERY_MS).await;
+    }
 }
 
 /// Drops all messages from a manager, or all messages to it, or both.

@@ -7,27 +7,16 @@ use std::time::Duration;
 use dui_core::NodeId;
 use tokio::time::{sleep, timeout};
 
-use crate::faults::{CHANGE_MAX, ballast};
+use crate::flood::ballast;
 use crate::record::Broken;
-use crate::waiting::{broken, is_settled, until};
-use crate::world::{MANAGERS, World};
+use crate::waiting::{broken, seat_voters};
+use crate::world::World;
 
 const RESUME_MAX: Duration = Duration::from_secs(10);
 const TRY_MAX: Duration = Duration::from_millis(800);
 
 pub(crate) async fn happen(world: &World) -> Result<(), Broken> {
-    let voters = BTreeSet::from_iter(MANAGERS.into_iter().take(3 + 2 * world.below(2) as usize));
-    let are_seated = async || {
-        let Some(leader) = world.leader() else {
-            return false;
-        };
-        if leader.status().voters != voters || leader.status().is_changing() {
-            _ = timeout(CHANGE_MAX, leader.set_voters(&voters)).await;
-            return false;
-        }
-        is_settled(world)
-    };
-    until("the voters are seated", are_seated).await?;
+    let voters = seat_voters(world).await?;
     let Some(leader) = world.leader() else {
         return Ok(());
     };

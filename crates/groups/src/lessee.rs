@@ -47,13 +47,17 @@ async fn rent(world: &World, id: i64) -> Option<Instant> {
     };
     let (mut renewed, _) = write(world, Change::Grant(grant)).await?;
     for _ in 0..world.below(RENEWALS + 1) {
-        world.wait(TTL.as_millis() as u64 / 2).await;
+        // Some renewals come at the last moment.
+        world
+            .wait(TTL.as_millis() as u64 / (1 + world.below(4)))
+            .await;
         let keep_alive = Change::KeepAlive(LeaseIds { ids: vec![id] });
         let (asked, body) = write(world, keep_alive).await?;
         match body {
             Body::Leases(leases) if leases.iter().any(|lease| lease.ttl > 0) => renewed = asked,
             _ => {
-                judge_end(world, id, renewed);
+                // It must not matter how long the leader takes to answer.
+                judge_end(world, id, asked - renewed);
                 return None;
             }
         }
@@ -91,7 +95,7 @@ async fn watch(world: &World, id: i64, renewed: Instant) {
             continue;
         };
         let Some(lease) = store.lease(id, store.now_ms()) else {
-            return judge_end(world, id, renewed);
+            return judge_end(world, id, renewed.elapsed());
         };
         // The store rounds the remaining time down to whole seconds. So the check below
         // tolerates a difference of one second.
@@ -104,9 +108,8 @@ async fn watch(world: &World, id: i64, renewed: Instant) {
 }
 
 /// Checks a lease that has expired, and reports a violation if it expired too early.
-/// `renewed` is the time of the last renewal.
-fn judge_end(world: &World, id: i64, renewed: Instant) {
-    let lived = renewed.elapsed();
+/// `lived` counts from the last renewal.
+fn judge_end(world: &World, id: i64, lived: Duration) {
     world.tell(&format!("lease {id} has ended"));
     if lived + EARLY_MAX < TTL {
         let what = format!("lease {id} of {TTL:?} ended after {lived:?}");

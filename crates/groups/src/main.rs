@@ -9,6 +9,7 @@ mod damage;
 #[cfg(test)]
 mod election_tests;
 mod faults;
+mod flood;
 mod half_dead;
 mod held_version;
 mod holder;
@@ -17,6 +18,7 @@ mod life;
 mod link;
 #[cfg(test)]
 mod link_tests;
+mod machine;
 mod migrator;
 mod process;
 mod readiness;
@@ -25,10 +27,10 @@ mod rolling;
 mod small_disk;
 mod stamps;
 mod supervisor;
+mod tenant;
 #[cfg(test)]
 mod tests;
 mod theme;
-mod time;
 mod trial;
 mod upgrade;
 mod waiting;

@@ -1,6 +1,6 @@
 //! Process: a simulated manager process. It runs until it is killed or its disk fails.
 //!
-//! While the manager leads, it also expires leases, as a real node does.
+//! It has the leader of a real node, with its queues, its lease clock and its expiry.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -9,24 +9,25 @@ use std::time::Duration;
 
 use dui_core::NodeId;
 use dui_disk::memory::Memory;
-use dui_kv::{Change, LeaseIds, LeaseRevokeRequest, Response, Store};
+use dui_flow::client_shares::Consumer;
+use dui_flow::priority::Priority;
+use dui_kv::{Body, Change, LeaseIds, LeaseRevokeRequest, LeaseTtl, Response, Store};
+use dui_leader::{Author, Error, Leader, Leadership, Policy, Writer};
 use dui_managers::ids::{ClusterId, ManagerKind};
 use dui_managers::rpc;
-use dui_managers::state::Command;
 use dui_managers::status::RaftStatus;
 use dui_managers::version::ClusterVersion;
 use dui_raft::group::{Group, GroupError, Transport};
 use dui_raft::repair::LogFault;
 use dui_raft::rpc::{Call, Request};
 use dui_raft::simulation::{spawn, version_of};
-use dui_raft::space::Admission;
 use dui_raft::store::{LogStore, open_on};
+use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use crate::life::Life;
+use crate::machine::Machine;
 use crate::stamps;
-use crate::theme::Theme;
-use crate::time::AgreedTime;
 
 pub(crate) const CLUSTER: ClusterId = ClusterId(7);
 pub(crate) const KIND: ManagerKind = ManagerKind { ephemeral: false };
@@ -35,7 +36,7 @@ pub(crate) const KIND: ManagerKind = ManagerKind { ephemeral: false };
 const FILE_BYTES: u64 = 32 << 10;
 /// How long a client waits for an answer.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
-/// How often a leader checks whether a lease has expired.
+/// How often a manager tells its leader whether a majority answers.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// The ways in which a write can fail.
@@ -67,16 +68,14 @@ pub(crate) struct Process {
     /// The highest revision that a client had seen when it started.
     pub(crate) owed: i64,
     life: Arc<Life>,
-    time: Arc<AgreedTime>,
-    /// `None` in the trials in which a full disk must make the log fail.
-    admission: Option<Admission>,
+    leader: Arc<Leader>,
 }
 
 impl Process {
     /// Starts the manager with the data on its disk. `sync_time` returns how
     /// long the next sync takes.
     pub(crate) async fn start(
-        (theme, binary, owed): (Theme, ClusterVersion, i64),
+        (machine, binary, owed): (Machine, ClusterVersion, i64),
         id: NodeId,
         disk: Memory,
         life: Arc<Life>,
@@ -94,8 +93,8 @@ impl Process {
         if let Err(error) = group.loaded().await {
             return Err(group.fault().unwrap_or_else(|| LogFault::from(&error)));
         }
-        let time = Arc::new(AgreedTime::new());
-        group.observe(time.clone());
+        let leader = Leader::new(Policy::new(0, false, true), machine);
+        group.observe(leader.clone());
         Ok(Self {
             id,
             group,
@@ -103,8 +102,7 @@ impl Process {
             binary,
             owed,
             life,
-            time,
-            admission: (theme == Theme::SmallDisk).then(|| Admission::new(0, false, true)),
+            leader,
         })
     }
 
@@ -113,7 +111,7 @@ impl Process {
     /// Whether this manager considers itself the leader, and has applied all commands of earlier
     /// leaders.
     pub(crate) fn leads(&self) -> bool {
-        self.time.leads()
+        self.leader.is_ready()
     }
 
     pub(crate) fn status(&self) -> RaftStatus {
@@ -153,38 +151,60 @@ impl Process {
         caught_up.ok().and(self.group.entries())
     }
 
-    /// Writes the change of a client, if there is space for it.
+    /// Makes the change of an ordinary client, which gives up after a while.
     pub(crate) async fn write(&self, change: Change) -> Result<Response, Failure> {
-        let Some(admission) = &self.admission else {
-            return self.propose(change).await;
+        let writer = Writer {
+            patience: Some(ANSWER_MAX * 4 / 5),
+            ..writer("client", Priority::Normal)
         };
-        let admitting = admission.admit(&self.group, &change, || self.time.now_ms());
-        let Ok(Some(Ok(space))) = timeout(ANSWER_MAX, self.life.within(admitting)).await else {
-            return Err(Failure::Undone);
-        };
-        let _space = space.ok_or(Failure::Refused)?;
-        self.propose(change).await
+        let written = timeout(ANSWER_MAX, self.write_as(writer, change)).await;
+        written.unwrap_or(Err(Failure::Unknown))
     }
 
-    async fn propose(&self, change: Change) -> Result<Response, Failure> {
+    /// Makes a change, however long that takes.
+    pub(crate) async fn write_as(
+        &self,
+        writer: Writer<'_>,
+        change: Change,
+    ) -> Result<Response, Failure> {
         if self.binary < ClusterVersion::ENTRIES {
             return Err(Failure::Undone);
         }
-        let command = dui_kv::Command {
-            now_ms: self.time.now_ms(),
-            change: Some(stamps::stamped(change, self.group.version())),
+        let writing = async {
+            match change {
+                Change::KeepAlive(LeaseIds { ids }) => self.renew(writer.client, ids).await,
+                change => {
+                    let permit = |_: &Store, it: &mut Change| Ok((self.author_of(it), ()));
+                    self.leader.write(writer, change, permit).await
+                }
+            }
         };
-        let writing = self.life.within(self.group.write(Command::Kv(command)));
-        let Ok(Some(written)) = timeout(ANSWER_MAX, writing).await else {
-            return Err(Failure::Unknown);
-        };
-        match written {
-            Ok(outcome) => match outcome.kv {
-                Some(Ok(response)) => Ok(response),
-                _ => Err(Failure::Refused),
-            },
-            Err(GroupError::Unknown(_)) => Err(Failure::Unknown),
-            Err(_) => Err(Failure::Undone),
+        match self.life.within(writing).await {
+            Some(Ok(response)) => Ok(response),
+            Some(Err(Error::Refused(_))) => Err(Failure::Refused),
+            Some(Err(Error::Unknown(_))) | None => Err(Failure::Unknown),
+            Some(Err(_)) => Err(Failure::Undone),
+        }
+    }
+
+    async fn renew(&self, client: Option<Consumer>, ids: Vec<i64>) -> Result<Response, Error> {
+        let ttls = self.leader.renew(client, ids.clone()).await?;
+        let leases = ids
+            .into_iter()
+            .zip(ttls)
+            .map(|(id, ttl)| LeaseTtl { id, ttl });
+        Ok(Response {
+            revision: self.revision(),
+            body: Body::Leases(leases.collect()),
+        })
+    }
+
+    fn author_of(&self, change: &Change) -> Author {
+        Author {
+            name: stamps::caller_of(change),
+            is_user: false,
+            address: None,
+            node: self.id,
         }
     }
 
@@ -214,6 +234,9 @@ impl Process {
         let Ok(Some(call)) = Call::decode(request) else {
             panic!("a group sends nothing else");
         };
+        if let Some(Request::Append(_)) = call.request() {
+            self.leader.note_leader();
+        }
         if self.binary < ClusterVersion::ANNOUNCED {
             return self
                 .life
@@ -230,46 +253,38 @@ impl Process {
         self.life.end();
     }
 
-    /// Expires leases while this manager leads. Returns when the group stops.
-    pub(crate) async fn lead(self: Arc<Self>, bug: Option<LeaderBug>) {
-        let mut watch = self.group.watch_status();
-        let mut led = None;
+    /// Tells the leader whether this manager leads, as a node does. Returns when the group stops.
+    pub(crate) async fn run_shell(self: Arc<Self>, bug: Option<LeaderBug>) {
+        let (mut watch, group) = (self.group.watch_status(), Arc::new(self.group.clone()));
+        let ready = Arc::new(Notify::new());
         loop {
-            let status = watch.status();
-            let term = status.leads.then_some(status.term);
-            if term != led {
-                self.time.follow();
-                led = None;
-                if term.is_some() && self.read().await.is_some() {
-                    self.time.lead();
-                    self.admission.iter().for_each(Admission::begin);
-                    led = term;
-                    match bug {
-                        Some(LeaderBug::RenewsLeases) => self.renew_leases().await,
-                        Some(LeaderBug::EndsSessions) => self.end_sessions().await,
-                        Some(LeaderBug::LosesStamps) => {
-                            for put in stamps::rewrites(&self.copy()) {
-                                let _ = self.write(put).await;
-                            }
-                        }
-                        None => {}
-                    }
-                }
+            let (status, on_ready) = (watch.status(), ready.clone());
+            let leadership = status.leads.then(|| Leadership {
+                term: status.term,
+                group: group.clone(),
+                is_doubted: status.lacks_majority(),
+            });
+            self.leader.see(leadership, move || on_ready.notify_one());
+            tokio::select! {
+                biased;
+                () = ready.notified() => if let Some(bug) = bug {
+                    spawn(self.clone().make(bug));
+                },
+                changed = timeout(LOOK_EVERY, watch.changed()) => if changed == Ok(false) {
+                    return;
+                },
             }
-            let due = led.and_then(|_| self.copy().due(self.time.now_ms(), None));
-            let due = due.or_else(|| led.and(self.admission.as_ref())?.due(&self.group));
-            if let Some(change) = due {
-                // The write has a timeout, so that the loop regularly checks whether this
-                // manager still leads.
-                if let Ok(Err(_)) = timeout(LOOK_EVERY, self.propose(change)).await {
-                    // Pause after a failed write. A refused write returns at once, and also wakes
-                    // the status receiver `watch`. Without the pause, this loop would never wait,
-                    // so the virtual time would never advance.
-                    sleep(LOOK_EVERY).await;
+        }
+    }
+
+    async fn make(self: Arc<Self>, bug: LeaderBug) {
+        match bug {
+            LeaderBug::RenewsLeases => self.renew_leases().await,
+            LeaderBug::EndsSessions => self.end_sessions().await,
+            LeaderBug::LosesStamps => {
+                for put in stamps::rewrites(&self.copy()) {
+                    let _ = self.write(put).await;
                 }
-            }
-            if let Ok(false) = timeout(LOOK_EVERY, watch.changed()).await {
-                return;
             }
         }
     }
@@ -283,6 +298,22 @@ impl Process {
     async fn renew_leases(&self) {
         let ids = self.copy().leases().collect();
         let _ = self.write(Change::KeepAlive(LeaseIds { ids })).await;
+    }
+}
+
+impl Drop for Process {
+    /// A leader and its group own each other.
+    fn drop(&mut self) {
+        self.leader.see(None, || ());
+    }
+}
+
+/// A client that waits for its turn as long as it takes.
+pub(crate) fn writer(name: &str, priority: Priority) -> Writer<'static> {
+    Writer {
+        client: Some(Consumer::Named(name.into())),
+        priority,
+        ..Writer::default()
     }
 }
 

@@ -1,7 +1,8 @@
 //! Record: stores the answers to the clients, and all violations of rules.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::RangeInclusive;
 
 use dui_linearizability::{Action, Operation, Verdict, check};
 use tokio::time::Instant;
@@ -31,7 +32,7 @@ pub(crate) struct Call {
 /// The history of a trial.
 #[derive(Debug)]
 pub(crate) struct Record {
-    began: Instant,
+    pub(crate) began: Instant,
     /// The count of calls and answers so far. The histories use this count as their clock.
     events: u64,
     /// The highest revision that any client has seen.
@@ -39,8 +40,8 @@ pub(crate) struct Record {
     histories: BTreeMap<&'static str, Vec<Operation>>,
     /// The session that works under the lock, and until when.
     holder: Option<(i64, Instant)>,
-    /// The values that must have a stamp.
-    pub(crate) stamped: BTreeSet<u64>,
+    /// The values that must have a stamp, with the times that it may have.
+    pub(crate) stamped: BTreeMap<u64, RangeInclusive<u64>>,
     broken: Vec<Broken>,
     story: Vec<String>,
 }
@@ -53,7 +54,7 @@ impl Record {
             revision: 0,
             histories: BTreeMap::new(),
             holder: None,
-            stamped: BTreeSet::new(),
+            stamped: BTreeMap::new(),
             broken: Vec::new(),
             story: Vec::new(),
         }

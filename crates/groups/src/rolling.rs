@@ -14,10 +14,10 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::{self, KEYS};
 use crate::damage;
-use crate::faults::{self, CHANGE_MAX};
+use crate::faults;
 use crate::process::{KIND, Process};
 use crate::record::Broken;
-use crate::waiting::{broken, until};
+use crate::waiting::{CHANGE_MAX, broken, until};
 use crate::world::{FOUNDERS, MANAGERS, World};
 
 /// The longest time without a write after a voter is taken out. It allows for noticing a disk that

@@ -1,6 +1,7 @@
 //! Supervisor: restarts a manager when its process has died.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use dui_core::NodeId;
 use dui_disk::memory::Memory;
@@ -10,6 +11,7 @@ use dui_raft::simulation::spawn;
 
 use crate::damage;
 use crate::life::Life;
+use crate::machine::Machine;
 use crate::process::Process;
 use crate::small_disk;
 use crate::theme::Theme;
@@ -108,7 +110,9 @@ async fn run(world: &Arc<World>, id: NodeId, disk: &Memory) -> End {
             world.record().complain("processes", what);
         }
     };
-    let setting = (world.theme, world.binary(id), world.record().revision());
+    let uptime = Duration::from_secs(1_000 * id.0 as u64);
+    let machine = Machine::new(world.record().began, uptime, life.clone());
+    let setting = (machine, world.binary(id), world.record().revision());
     let starting = Process::start(
         setting,
         id,
@@ -127,7 +131,7 @@ async fn run(world: &Arc<World>, id: NodeId, disk: &Memory) -> End {
     };
     world.tell(&format!("{} runs", id.0));
     world.add(process.clone());
-    spawn(process.clone().lead(world.leader_bug));
+    spawn(process.clone().run_shell(world.leader_bug));
     let stopped = life.within(process.stopped()).await;
     let fault = process.group.fault();
     if let Some(why) = stopped.filter(|_| fault.is_none()) {

@@ -172,7 +172,7 @@ fn a_full_store_that_refuses_deletions_is_found() {
 #[test]
 fn a_wrong_copy_that_spreads_is_found() {
     // Only these trials corrupt a copy.
-    let seeds = (0..MISTAKE_SEEDS).filter(|seed| Theme::of(*seed) == Theme::Rolling);
+    let seeds = (109..109 + MISTAKE_SEEDS).filter(|seed| Theme::of(*seed) == Theme::Rolling);
     is_found_among(seeds, "unchecked-snapshot", &["repairs"]);
 }
 

@@ -10,20 +10,23 @@ use std::time::Duration;
 
 use dui_core::NodeId;
 use dui_kv::Store;
+use dui_leader::Omission;
 use dui_raft::simulation::{Bug, CopyBug, seeded, spawn};
 use tokio::runtime::Builder;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
 use crate::client::{self, KEYS, Wish};
-use crate::faults::{self, CHANGE_MAX};
+use crate::faults;
 use crate::process::{KIND, LeaderBug, Process};
 use crate::record::Broken;
 use crate::supervisor::supervise;
 use crate::theme::Theme;
-use crate::waiting::{broken, is_settled, until};
+use crate::waiting::{CHANGE_MAX, broken, is_settled, until};
 use crate::world::{FOUNDERS, MANAGERS, World};
-use crate::{half_dead, held_version, holder, lessee, migrator, rolling, small_disk, upgrade};
+use crate::{
+    half_dead, held_version, holder, lessee, migrator, rolling, small_disk, tenant, upgrade,
+};
 
 const CLIENTS: usize = 4;
 const LESSEES: i64 = 2;
@@ -37,15 +40,21 @@ pub(crate) enum Mistake {
     /// A mistake of that crate in the care for a copy.
     Copy(&'static str, CopyBug),
     Leader(&'static str, LeaderBug),
+    /// The crate `dui-leader` lacks a safeguard.
+    Lacking(&'static str, Omission),
 }
 
 impl Mistake {
-    pub(crate) const ALL: [Self; 18] = [
+    pub(crate) const ALL: [Self; 22] = [
         Self::Group("skipped-read-index", Bug::SkippedReadIndex),
         Self::Group("early-acknowledgement", Bug::EarlyAcknowledgement),
         Self::Leader("lease-restart", LeaderBug::RenewsLeases),
         Self::Leader("lost-sessions", LeaderBug::EndsSessions),
         Self::Leader("lost-stamps", LeaderBug::LosesStamps),
+        Self::Lacking("no-setback", Omission::Setback),
+        Self::Lacking("no-pause", Omission::Pause),
+        Self::Lacking("no-sparing", Omission::Sparing),
+        Self::Lacking("no-priority", Omission::Priority),
         Self::Copy("unapplied-read", CopyBug::UnappliedRead),
         Self::Copy("minority-read", CopyBug::MinorityRead),
         Self::Copy("acknowledged-window", CopyBug::AcknowledgedWindow),
@@ -63,7 +72,10 @@ impl Mistake {
 
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Self::Group(name, _) | Self::Copy(name, _) | Self::Leader(name, _) => name,
+            Self::Group(name, _)
+            | Self::Copy(name, _)
+            | Self::Leader(name, _)
+            | Self::Lacking(name, _) => name,
         }
     }
 }
@@ -91,6 +103,10 @@ pub(crate) fn simulate<T>(
     });
     CopyBug::make(match mistake {
         Some(Mistake::Copy(_, bug)) => Some(bug),
+        _ => None,
+    });
+    Omission::make(match mistake {
+        Some(Mistake::Lacking(_, omission)) => Some(omission),
         _ => None,
     });
     let leader_bug = match mistake {
@@ -175,6 +191,9 @@ async fn run(world: &Arc<World>) -> Result<(), Broken> {
     for key in KEYS {
         let read = async || client::fulfil(world, key, Wish::Read).await;
         until("all keys are read", read).await?;
+    }
+    if matches!(world.theme, Theme::Plain | Theme::Damage) {
+        tenant::happen(world).await?;
     }
     until("all leases end", async || has_no_lease(world).await).await?;
     until("the voters have all records", async || is_settled(world)).await?;

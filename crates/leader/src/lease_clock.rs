@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use dui_kv::Clock;
 
+use crate::bugs::Omission;
 use crate::policy::TIME_EVERY_MS;
 
 /// This manager's estimate of the agreed time (the clock for leases). In all methods, `now` is the
@@ -57,13 +58,17 @@ impl LeaseClock {
         // without commands means that the previous leader had lost its majority. Clients could not
         // renew their leases in that period, so the period must not count.
         let agreed = self.agreed + Duration::from_millis(TIME_EVERY_MS);
-        self.clock.lead(self.led.min(agreed), now);
+        if !Omission::Setback.is_made() {
+            self.clock.lead(self.led.min(agreed), now);
+        }
     }
 
     /// Sets the clock back to the value that it had at `lost`. `lost` is the time at which this
     /// leader lost its majority. Called when a majority answers this leader again.
     pub(crate) fn resume(&mut self, lost: Duration, now: Duration) {
-        self.clock.lead(lost, now);
+        if !Omission::Pause.is_made() {
+            self.clock.lead(lost, now);
+        }
     }
 
     /// Switches the clock from leader mode to follower mode. Called when this manager no longer

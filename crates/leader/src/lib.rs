@@ -3,6 +3,7 @@
 //! This crate is a part of `dui`, and promises no interface of its own.
 
 mod author;
+mod bugs;
 mod error;
 mod lease_clock;
 mod policy;
@@ -15,6 +16,9 @@ mod upkeep;
 mod write;
 mod write_queue;
 
+#[cfg(feature = "simulation")]
+#[doc(hidden)]
+pub use bugs::Omission;
 #[doc(hidden)]
 pub use {
     author::Author, error::Error, policy::Policy, shell::Shell, state::Leader, upkeep::Leadership,

@@ -4,6 +4,7 @@
 use dui_kv::{Change, Keep, LeaseIds, Store};
 use dui_raft::space::Admission;
 
+use crate::bugs::Omission;
 use crate::renewal_queue::RenewalQueue;
 
 /// The longest time between two log commands while there are leases, in ms. Each command contains
@@ -56,7 +57,10 @@ impl Policy {
             Some(Change::Expire(LeaseIds { ids })) => {
                 // Do not expire leases for which a renewal has arrived in time. With slow disks,
                 // such a renewal might not be in the log yet.
-                let ids = renewals.without_renewed(ids);
+                let ids = match Omission::Sparing.is_made() {
+                    true => ids,
+                    false => renewals.without_renewed(ids),
+                };
                 return match ids.is_empty() {
                     true => Next::Wait(Some(now_ms + RENEWAL_MS)),
                     false => Next::Propose(Change::Expire(LeaseIds { ids })),

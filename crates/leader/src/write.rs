@@ -12,6 +12,7 @@ use dui_kv::{Change, Response, Store};
 use futures_util::future::BoxFuture;
 
 use crate::author::Author;
+use crate::bugs::Omission;
 use crate::error::Error;
 use crate::room::{BYTES_PER_COST, ROOM_MAX, Written};
 use crate::shell::Shell;
@@ -51,7 +52,10 @@ impl Leader {
             _alone = writes.users.write().await;
             None
         } else {
-            let line = (client.clone(), priority);
+            let line = match Omission::Priority.is_made() {
+                true => (client.clone(), Priority::Normal),
+                false => (client.clone(), priority),
+            };
             let turn = writes
                 .turn(&*self.shell, line, cost, patience.unwrap_or(Duration::MAX))
                 .await?;

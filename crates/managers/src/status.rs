@@ -8,6 +8,9 @@ use dui_core::{Histogram, NodeId};
 use crate::state::State;
 use crate::voters::has_caught_up;
 
+/// If no majority has answered a leader for this long, the leader stops reporting that it leads.
+const SILENT_MAX: Duration = Duration::from_secs(2);
+
 /// The position of a log's last record. If voter A has a higher position than voter
 /// B, then A has every committed record that B has.
 ///
@@ -59,6 +62,12 @@ impl RaftStatus {
     /// Whether a change of the voters is in progress.
     pub fn is_changing(&self) -> bool {
         self.configs.len() > 1
+    }
+
+    /// Whether this manager leads, but no majority answers it.
+    #[doc(hidden)]
+    pub fn lacks_majority(&self) -> bool {
+        self.leads && self.voters.len() > 1 && self.quorum_heard.is_none_or(|ago| ago > SILENT_MAX)
     }
 
     /// Whether the managers for which `able` returns true are a majority of each

@@ -46,8 +46,6 @@ const PROPOSAL_MAX: Duration = Duration::from_secs(64);
 /// knowing it. In that case, another new voter has this change in its log, and wins an election
 /// before the wait ends.
 const ELECTED: Duration = Duration::from_secs(5);
-/// If no majority has answered a leader for this long, the leader stops reporting that it leads.
-const SILENT_MAX: Duration = Duration::from_secs(2);
 /// The maximum number of ids in each of the sets `departed`, `superseded` and `unseen`.
 const REMEMBERED_MAX: usize = 1_024;
 
@@ -327,10 +325,7 @@ impl Join {
         let me = self.setup.me;
         let news = self.own_news.as_ref();
         let votes = raft.voters.contains(&me) && news.is_none_or(|news| news.voters.contains(&me));
-        let alone = raft.leads
-            && raft.voters.len() > 1
-            && raft.quorum_heard.is_none_or(|ago| ago > SILENT_MAX);
-        votes && (raft.leader.is_none() || alone)
+        votes && (raft.leader.is_none() || raft.lacks_majority())
     }
 
     /// Whether this manager is allowed to start an election when it has no contact with a leader.
