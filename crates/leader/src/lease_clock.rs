@@ -21,6 +21,8 @@ pub(crate) struct LeaseClock {
     /// passed since it applied the command.
     heard: Clock,
     leads: bool,
+    /// When this leader lost its majority. The clock stands there.
+    paused: Option<Duration>,
     /// When this manager last received a message from a leader.
     led: Duration,
     /// When this manager last applied a command.
@@ -30,7 +32,7 @@ pub(crate) struct LeaseClock {
 impl LeaseClock {
     /// The agreed time (the clock for leases) at the moment `now`, in ms.
     pub(crate) fn now_ms(&self, now: Duration) -> u64 {
-        self.clock.now_ms(now)
+        self.clock.now_ms(self.paused.unwrap_or(now))
     }
 
     /// Records the time `agreed_ms` from a command that this manager has just applied.
@@ -63,10 +65,16 @@ impl LeaseClock {
         }
     }
 
-    /// Sets the clock back to the value that it had at `lost`. `lost` is the time at which this
-    /// leader lost its majority. Called when a majority answers this leader again.
-    pub(crate) fn resume(&mut self, lost: Duration, now: Duration) {
+    /// Stops the clock at the moment `lost`, at which this leader has lost its majority.
+    pub(crate) fn pause(&mut self, lost: Duration) {
         if !Omission::Pause.is_made() {
+            self.paused = Some(lost);
+        }
+    }
+
+    /// Lets the clock go on from where it stands. Called when a majority answers again.
+    pub(crate) fn resume(&mut self, now: Duration) {
+        if let Some(lost) = self.paused.take() {
             self.clock.lead(lost, now);
         }
     }
@@ -74,6 +82,7 @@ impl LeaseClock {
     /// Switches the clock from leader mode to follower mode. Called when this manager no longer
     /// leads.
     pub(crate) fn follow(&mut self, now: Duration) {
+        self.resume(now);
         if std::mem::take(&mut self.leads) {
             self.led = now;
             // Another manager might already be the leader. `heard` is the time according to the
@@ -102,7 +111,10 @@ mod tests {
         // delay must not set the leader's clock back.
         time.applied(52_000, second(13));
         assert_eq!(time.now_ms(second(13)), 53_000);
-        time.resume(second(14), second(20));
+        time.pause(second(14));
+        // A write that comes with the majority must not take the outage into the store.
+        assert_eq!(time.now_ms(second(19)), 54_000);
+        time.resume(second(20));
         assert_eq!(time.now_ms(second(20)), 54_000);
         time.applied(54_000, second(20));
 

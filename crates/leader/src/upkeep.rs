@@ -6,6 +6,7 @@
 //! there is nothing to do, it waits.
 
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use dui_kv::Change;
 use dui_raft::group::{Group, GroupError};
 use dui_raft::space::Admission;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use crate::error::Error;
 use crate::policy::Next;
@@ -127,7 +128,15 @@ impl Leader {
     /// Writes a change that the leader itself has decided on. If the entries have changed in
     /// the meantime, the store may refuse the change. That is not an error.
     async fn carry_out(&self, group: &Group, change: Change) -> Result<(), GroupError> {
-        match self.propose(group, change, None).await {
+        // Without a majority, the write lasts as long as the outage, and then succeeds.
+        let mut writing = pin!(self.propose(group, change, None));
+        let written = loop {
+            match timeout(SILENCE_MAX, &mut writing).await {
+                Ok(written) => break written,
+                Err(_) => self.await_majority(group, SILENCE_MAX).await?,
+            }
+        };
+        match written {
             Ok(_) | Err(Error::Refused(_)) => Ok(()),
             // A manager must be upgraded first. Without the pause, the leader would retry at once.
             Err(Error::Unsupported(_)) => {
@@ -149,9 +158,10 @@ impl Leader {
         let silence = status.quorum_heard.filter(|_| status.voters.len() > 1);
         let silence = silence.unwrap_or_default();
         if silence >= silence_max {
-            let lost = self.shell.now().saturating_sub(silence);
-            confirm(group).await?;
-            lock(&self.clock).resume(lost, self.shell.now());
+            lock(&self.clock).pause(self.shell.now().saturating_sub(silence));
+            let confirmed = confirm(group).await;
+            lock(&self.clock).resume(self.shell.now());
+            confirmed?;
         }
         Ok(())
     }
