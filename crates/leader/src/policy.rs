@@ -87,6 +87,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
 
     use dui_kv::{Command, LeaseGrantRequest};
+    use futures_util::FutureExt;
 
     use super::*;
 
@@ -130,7 +131,7 @@ mod tests {
         }
         let policy = Policy::new(2 * GIB, false, true);
         let renewals = RenewalQueue::new();
-        let (_waits, _) = renewals.add(vec![7]);
+        let _waits = renewals.add(None, vec![7]).now_or_never().unwrap();
         let expire = Change::Expire(LeaseIds { ids: vec![8] });
         let next = policy.next(&store, 30_000, &renewals);
         assert_eq!(next, Next::Propose(expire.clone()));

@@ -27,10 +27,7 @@ impl Leader {
         }
         self.led_group()?;
         self.writes.note_renewal(self.shell.now(), client.clone());
-        let queue = &self.renewals;
-        let _own = queue.own.take(client.as_ref(), leases.len()).await;
-        let _turn = queue.turns.take(client, leases.len() as u64).await;
-        let (renewed, is_first) = queue.add(leases);
+        let (renewed, is_first) = self.renewals.add(client, leases).await;
         if is_first {
             self.shell.spawn(Box::pin(self.clone().write_batches()));
         }
@@ -58,7 +55,6 @@ impl Leader {
         let ids = batch.leases();
         let renew = Change::KeepAlive(LeaseIds { ids });
         let written = async { self.propose(&*self.led_group()?, renew, None).await }.await;
-        self.renewals.end(&batch);
         batch.answer(written.map(|response| match response.body {
             Body::Leases(leases) => leases,
             _ => Vec::new(),
