@@ -40,7 +40,8 @@ pub(crate) async fn seat_voters(world: &World) -> Result<BTreeSet<NodeId>, Broke
             _ = timeout(CHANGE_MAX, leader.set_voters(&voters)).await;
             return false;
         }
-        is_settled(world)
+        // A leader that has given up its own vote is about to step down.
+        voters.contains(&leader.id) && is_settled(world)
     };
     until("the voters are seated", are_seated).await?;
     Ok(voters)
