@@ -15,7 +15,6 @@ mod held_version;
 mod holder;
 mod lessee;
 mod life;
-mod link;
 #[cfg(test)]
 mod link_tests;
 mod machine;
@@ -24,6 +23,7 @@ mod process;
 mod readiness;
 mod record;
 mod rolling;
+mod send_queue;
 mod small_disk;
 mod stamps;
 mod supervisor;

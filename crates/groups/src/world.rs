@@ -11,9 +11,9 @@ use dui_managers::version::ClusterVersion;
 use dui_sim::Dice;
 use tokio::time::sleep;
 
-use crate::link::Link;
 use crate::process::{LeaderBug, Process};
 use crate::record::Record;
+use crate::send_queue::SendQueue;
 use crate::theme::Theme;
 
 /// All managers.
@@ -78,7 +78,7 @@ pub(crate) struct World {
     damaged: Mutex<Option<NodeId>>,
     binaries: Mutex<BTreeMap<NodeId, ClusterVersion>>,
     dice: Mutex<Dice>,
-    links: Mutex<BTreeMap<NodeId, Link>>,
+    links: Mutex<BTreeMap<NodeId, SendQueue>>,
     running: Mutex<BTreeMap<NodeId, Arc<Process>>>,
     trouble: Mutex<Trouble>,
     record: Mutex<Record>,
@@ -197,7 +197,7 @@ impl World {
         Duration::from_millis(1 + self.below(most_ms))
     }
 
-    pub(crate) fn links(&self) -> MutexGuard<'_, BTreeMap<NodeId, Link>> {
+    pub(crate) fn links(&self) -> MutexGuard<'_, BTreeMap<NodeId, SendQueue>> {
         lock(&self.links)
     }
 

@@ -1,4 +1,4 @@
-//! Link: the queue through which a manager sends. All its connections share this queue, so on a
+//! Send queue: what a manager has still to send. All its connections share this queue, so on a
 //! thin link a heartbeat waits for the data ahead of it.
 
 use std::time::Duration;
@@ -7,14 +7,14 @@ use tokio::time::Instant;
 
 /// The outgoing link of one manager. Its queue has no limit.
 #[derive(Debug, Default)]
-pub(crate) struct Link {
+pub(crate) struct SendQueue {
     /// When the queue will be empty.
     empty_at: Option<Instant>,
     /// The size of all messages so far.
     pub(crate) sent_bytes: usize,
 }
 
-impl Link {
+impl SendQueue {
     /// Queues a message, and returns the time until its last byte has left.
     pub(crate) fn send(&mut self, bytes: usize, mbit_per_s: Option<u64>) -> Duration {
         let now = Instant::now();
