@@ -1,4 +1,7 @@
-//! Condition: the names, severities and remedies of everything that can be wrong with a node.
+//! Condition: everything that can be wrong with a node or its cluster.
+//!
+//! Each kind of condition is one row of the table `kinds!`: its name, its [`Scope`] and its remedy.
+//! The code that finds a condition adds the severity and the cause.
 //!
 //! Nodes send these types to one another as JSON, so the names of their fields never change.
 
@@ -84,6 +87,12 @@ impl Condition {
         kinds.iter().any(|kind| kind.name() == self.name)
     }
 
+    /// A condition that only a newer release knows counts as one of its node.
+    pub(super) fn scope(&self) -> Scope {
+        let row = ROWS.iter().find(|it| it.name == self.name);
+        row.map_or(Scope::Node, |it| it.scope)
+    }
+
     pub(super) fn unready_if(self, unready: bool) -> Self {
         Self { unready, ..self }
     }
@@ -132,8 +141,32 @@ impl Severity {
     }
 }
 
+/// What a condition is about. That decides who reports it, and which reports say the same.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// The node that reports it.
+    Node,
+    /// Two nodes. The leader finds it at a visit, so a member's own report does not disprove it.
+    Pair,
+    /// A voter, as the reporting node sees it. That node has one for each such voter.
+    Voter,
+    /// The leader, as a node sees it. The voters speak with one voice, but each member that is
+    /// cut off is a problem of its own.
+    Leader,
+    /// What spreads by gossip. Any member may see it first, and one report is enough.
+    Gossip,
+    /// The voters and their state. The leader sees it by itself, and one report is enough.
+    Cluster,
+}
+
+struct Row {
+    name: &'static str,
+    scope: Scope,
+    remedy: &'static str,
+}
+
 macro_rules! kinds {
-    ($($kind:ident = $name:literal, $remedy:literal;)+) => {
+    ($($kind:ident = $name:literal, $scope:ident, $remedy:literal;)+) => {
         /// The names of all conditions that this version reports.
         pub const CONDITIONS: &[&str] = &[$($name),+];
 
@@ -142,123 +175,120 @@ macro_rules! kinds {
             $($kind),+
         }
 
-        impl Kind {
-            fn name(self) -> &'static str {
-                CONDITIONS[self as usize]
-            }
-
-            fn remedy(self) -> &'static str {
-                [$($remedy),+][self as usize]
-            }
-        }
+        const ROWS: &[Row] = &[$(Row { name: $name, scope: Scope::$scope, remedy: $remedy }),+];
     };
 }
 
 kinds! {
-    Starting = "starting", "wait a moment";
-    Leaving = "leaving", "send work to another node";
-    SyncingShared = "syncing_shared", "wait; if this lasts, run \"dui doctor\" on this node";
-    Joining = "joining",
+    Starting = "starting", Node, "wait a moment";
+    Leaving = "leaving", Node, "send work to another node";
+    SyncingShared = "syncing_shared", Node, "wait; if this lasts, run \"dui doctor\" on this node";
+    Joining = "joining", Node,
         "wait, and stop no other manager; if a voter is lost for good, run \"dui forget\" for it";
-    Loading = "loading", "wait, and stop no other manager";
-    CatchingUp = "catching_up",
+    Loading = "loading", Node, "wait, and stop no other manager";
+    CatchingUp = "catching_up", Node,
         "wait, and stop no other manager; if this lasts, check this node's disk and its link to \
          the leader";
-    NotFollowing = "not_following",
+    NotFollowing = "not_following", Node,
         "if this lasts, let TCP pass between the peer ports of the managers";
-    NoLeader = "no_leader",
+    NoLeader = "no_leader", Leader,
         "if this lasts, look at the conditions of the managers in \"dui status\"";
-    NoQuorum = "no_quorum",
+    NoQuorum = "no_quorum", Leader,
         "start, connect or repair the other voters. If they are lost for good, see \"dui recover \
          --quorum\"";
-    VoterDown = "voter_down",
+    VoterDown = "voter_down", Cluster,
         "start each of them again before you stop another manager, or run \"dui forget\" for it";
-    VoterUnreachable = "voter_unreachable",
+    VoterUnreachable = "voter_unreachable", Voter,
         "check that its process runs, and let TCP pass to its peer port";
-    WritesStalled = "writes_stalled",
+    WritesStalled = "writes_stalled", Node,
         "check the disks of the voters, and the links between them";
-    LeaderWithoutApi = "leader_without_api",
+    LeaderWithoutApi = "leader_without_api", Node,
         "if clients need that, start a manager with \"dui run\"";
-    LogDamaged = "log_damaged",
+    LogDamaged = "log_damaged", Node,
         "check the disk. A healthy majority sends a new copy; if there is none, see \"dui recover \
          --quorum\"";
-    LogNewer = "log_newer", "run the newer version of dui on this node";
-    LogFailed = "log_failed",
+    LogNewer = "log_newer", Node, "run the newer version of dui on this node";
+    LogFailed = "log_failed", Node,
         "remove the cause; a log on a disk is opened again every 10 s, without a restart";
-    Repairing = "repairing", "wait, and stop no other manager; then check this node's disk";
-    Diverged = "diverged",
+    Repairing = "repairing", Node, "wait, and stop no other manager; then check this node's disk";
+    Diverged = "diverged", Node,
         "keep the other voters running, and check the memory and the disk of this host";
-    CopiesDiffer = "copies_differ",
+    CopiesDiffer = "copies_differ", Node,
         "start the missing voters, or run \"dui recover --quorum --force\" on the manager that you \
          trust";
-    SnapshotFailing = "snapshot_failing", "free space on the disk, or enlarge it";
-    DiskHangs = "disk_hangs", "check the disk or its mount; a restart does not help";
-    DiskFull = "disk_full", "free space on the disk, or enlarge it";
-    NoSpace = "nospace",
+    SnapshotFailing = "snapshot_failing", Node, "free space on the disk, or enlarge it";
+    DiskHangs = "disk_hangs", Node, "check the disk or its mount; a restart does not help";
+    DiskFull = "disk_full", Node, "free space on the disk, or enlarge it";
+    NoSpace = "nospace", Cluster,
         "delete consistent entries and run \"dui compact\", or raise --quota-bytes and enlarge the \
          voters' disks. If the alarm is manual, then run \"etcdctl alarm disarm\"";
-    StoreNearlyFull = "store_nearly_full",
+    StoreNearlyFull = "store_nearly_full", Cluster,
         "delete consistent entries and run \"dui compact\", or raise --quota-bytes and enlarge the \
          voters' disks";
-    SharedFull = "shared_full",
+    SharedFull = "shared_full", Gossip,
         "delete shared entries, or raise --shared-memory or --tombstone-memory on every node";
-    SharedNotStored = "shared_not_stored",
+    SharedNotStored = "shared_not_stored", Node,
         "remove the cause; the next successful write ends this condition";
-    SharedParted = "shared_parted", "decide which entries to keep: see \"dui recover --shared\"";
-    ClockAhead = "clock_ahead", "set the clock of this host";
-    ClocksApart = "clocks_apart",
+    SharedParted = "shared_parted", Node,
+        "decide which entries to keep: see \"dui recover --shared\"";
+    ClockAhead = "clock_ahead", Node, "set the clock of this host";
+    ClocksApart = "clocks_apart", Pair,
         "set the clock that is wrong; no restart is needed. If all clocks are right, upgrade those \
          nodes";
-    CertificateExpiring = "certificate_expiring",
+    CertificateExpiring = "certificate_expiring", Node,
         "replace the certificate and its key; no restart is needed";
-    CertificateExpired = "certificate_expired",
+    CertificateExpired = "certificate_expired", Node,
         "replace the certificate and its key before you restart the node";
-    VersionHeldBack = "version_held_back",
+    VersionHeldBack = "version_held_back", Node,
         "upgrade and start these managers, or run \"dui forget\" for them";
-    VersionHeld = "version_held",
+    VersionHeld = "version_held", Node,
         "when you no longer need the way back, restart each manager without --hold-version";
-    TwoClusters = "two_clusters",
+    TwoClusters = "two_clusters", Gossip,
         "keep one: stop the managers of the other cluster, and run \"dui forget\" for each. To \
          reuse such a manager, run \"dui recover --reset\" on it first";
-    LogWentBack = "log_went_back",
+    LogWentBack = "log_went_back", Node,
         "if newer volumes or a newer backup exist, go back to them. If not, check what your \
          programs have lost. The condition ends after an hour, or with a restart of this manager";
-    FewVoters = "few_voters",
+    FewVoters = "few_voters", Cluster,
         "start more managers, or run \"dui managers promote\" for a demoted one";
-    PeerPortFull = "peer_port_full",
+    PeerPortFull = "peer_port_full", Node,
         "raise the hard limit of open files (ulimit -n), and restart the node. The port gets a \
          quarter of them, and each worker with clients needs a stream to the leader";
-    FileNotInUse = "file_not_in_use",
+    FileNotInUse = "file_not_in_use", Node,
         "the node still uses what it read before. Correct a wrong file before the next start";
-    NotRenewed = "not_renewed",
+    NotRenewed = "not_renewed", Node,
         "let this node reach the client ports of the managers, and check its disk. If all managers \
          have new addresses, start it with a new line of \"dui invite\"";
-    TokensLag = "tokens_lag",
+    TokensLag = "tokens_lag", Node,
         "they may still accept a revoked token: check their disks, and their links to the managers";
-    ZoneHoldsQuorum = "zone_holds_quorum",
+    ZoneHoldsQuorum = "zone_holds_quorum", Node,
         "run managers in three zones, each with --zone. Votes move while all voters are ready";
-    SessionsNearlyFull = "sessions_nearly_full",
+    SessionsNearlyFull = "sessions_nearly_full", Cluster,
         "destroy the sessions that a program has left behind, and give new ones a TTL";
-    TokenNearlyFull = "token_nearly_full",
+    TokenNearlyFull = "token_nearly_full", Cluster,
         "delete some of its keys, or make a token with a larger --quota; \"dui top\" shows all";
-    WritesQueued = "writes_queued",
+    WritesQueued = "writes_queued", Node,
         "clients take turns, so only busy ones wait; \"dui top\" shows them";
-    LinkBroken = "link_broken",
+    LinkBroken = "link_broken", Pair,
         "let TCP pass between the peer ports of the two hosts; \"dui doctor\" on either says more";
-    LinkNarrow = "link_narrow",
+    LinkNarrow = "link_narrow", Pair,
         "give all interfaces and switches between them the same MTU. Until then, run \"sysctl \
          net.ipv4.tcp_mtu_probing=1\" on both hosts";
-    HostStarved = "host_starved",
+    HostStarved = "host_starved", Node,
         "give this host more CPU time or memory: look for steal time, swapping and CPU limits";
-    BackupFailing = "backup_failing",
+    BackupFailing = "backup_failing", Node,
         "check --backup-dir, its owner and its disk; the node tries again within 30 s";
-    BackupCommandFailing = "backup_command_failing",
+    BackupCommandFailing = "backup_command_failing", Node,
         "the log event backup_command_failed has its last output; the node tries again within 30 s";
-    DutyFailing = "duty_failing", "remove the cause. If the task has ended, restart the node";
-    DiskSlow = "disk_slow", "give the data directory a faster disk, or a disk of its own";
+    DutyFailing = "duty_failing", Node, "remove the cause. If the task has ended, restart the node";
+    DiskSlow = "disk_slow", Node, "give the data directory a faster disk, or a disk of its own";
 }
 
 impl Kind {
+    fn name(self) -> &'static str {
+        ROWS[self as usize].name
+    }
+
     /// A condition of this kind that leaves the node ready. The caller fills in the node's name.
     pub(super) fn of(self, severity: Severity, cause: impl Into<String>) -> Condition {
         Condition {
@@ -267,7 +297,7 @@ impl Kind {
             severity,
             unready: false,
             cause: cause.into(),
-            remedy: self.remedy().into(),
+            remedy: ROWS[self as usize].remedy.into(),
             lasted: Duration::ZERO,
         }
     }

@@ -16,7 +16,7 @@ use dui_raft::group::{Fitness, Lane, Transport};
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
-use super::condition::{Condition, Health, Kind, Severity};
+use super::condition::{Condition, Health, Kind, Scope, Severity};
 use super::gather::is_live;
 use super::judge::GRACE;
 use crate::clock;
@@ -35,19 +35,6 @@ const CHECK_MAX: Duration = Duration::from_millis(200);
 const CHECK_AGAIN: Duration = Duration::from_secs(2);
 /// How many managers a node asks if it does not know the voters.
 const MANAGERS_MAX: usize = 7;
-/// Conditions that many nodes report alike. One report is enough.
-pub(super) const COMMON: [Kind; 10] = [
-    Kind::TwoClusters,
-    Kind::FewVoters,
-    Kind::NoLeader,
-    Kind::NoQuorum,
-    Kind::VoterDown,
-    Kind::NoSpace,
-    Kind::StoreNearlyFull,
-    Kind::SharedFull,
-    Kind::SessionsNearlyFull,
-    Kind::TokenNearlyFull,
-];
 
 /// The answer, as JSON.
 #[derive(Serialize, Deserialize)]
@@ -122,10 +109,7 @@ impl Handle {
                 _ => {}
             }
         }
-        findings.retain(|it| {
-            !fresh.contains(&it.node)
-                || it.is_any(&[Kind::LinkBroken, Kind::LinkNarrow, Kind::ClocksApart])
-        });
+        findings.retain(|it| it.scope() == Scope::Pair || !fresh.contains(&it.node));
         add_findings(&mut health, findings, is_led);
         // A cluster of embedded nodes needs no API. But some clients of this node need it.
         for condition in &mut health.conditions {
@@ -305,9 +289,13 @@ fn add_findings(health: &mut Health, findings: Vec<Condition>, is_led: bool) {
                 .advising("check this node's links to the managers");
             (it.name, it.cause, it.remedy) = (found.name, found.cause, found.remedy);
         }
-        let is_common = it.is_any(&[Kind::SharedFull, Kind::TwoClusters]);
-        let is_same = |old: &Condition| old.name == it.name && (is_common || old.node == it.node);
-        if it.is_any(&[Kind::VoterUnreachable]) || !health.conditions.iter().any(is_same) {
+        let scope = it.scope();
+        let is_same = |old: &Condition| match scope {
+            Scope::Voter => false,
+            Scope::Gossip => old.name == it.name,
+            _ => old.name == it.name && old.node == it.node,
+        };
+        if !health.conditions.iter().any(is_same) {
             health.conditions.push(it);
         }
     }
@@ -319,7 +307,8 @@ fn merge(own: &mut Health, other: Health) {
     own.backup_age = own.backup_age.into_iter().chain(other.backup_age).min();
     for new in other.conditions {
         let covers = |it: &Condition| it.name == new.name && it.severity >= new.severity;
-        if !(new.is_any(&COMMON) && own.conditions.iter().any(covers)) {
+        let is_common = matches!(new.scope(), Scope::Leader | Scope::Gossip | Scope::Cluster);
+        if !(is_common && own.conditions.iter().any(covers)) {
             own.conditions.push(new);
         }
     }
@@ -365,3 +354,6 @@ impl<S: Service> Service for HealthService<S> {
         })
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -9,10 +9,10 @@ use futures_util::future::join_all;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::condition::{Condition, Kind, Severity, brief};
+use super::condition::{Condition, Kind, Scope, Severity, brief};
 use super::gather::is_live;
 use super::patrol::{Found, Patrol, ROUND};
-use super::survey::{COMMON, REQUEST, RING, Report};
+use super::survey::{REQUEST, RING, Report};
 use crate::clock;
 use crate::consistent::Place;
 use crate::event_loop::core_handle::HandleError;
@@ -116,14 +116,7 @@ fn problems_in(answer: &[u8], own: &Member, member: &Member) -> Vec<Condition> {
 
 /// Whether this is a problem that the leader cannot see by itself.
 fn is_news(it: &Condition) -> bool {
-    let differ = [
-        Kind::NoLeader,
-        Kind::NoQuorum,
-        Kind::SharedFull,
-        Kind::TwoClusters,
-    ];
-    let is_common = it.is_any(&COMMON) && !it.is_any(&differ);
-    it.severity > Severity::Info && !is_common
+    it.severity > Severity::Info && it.scope() != Scope::Cluster
 }
 
 fn link(own: &Member, other: &Member, fault: LinkFault) -> Condition {
@@ -192,5 +185,27 @@ impl Handle {
         };
         let tests = Vec::from_iter(self.other_voters(None).await.into_iter().map(test));
         join_all(tests).await.into_iter().flatten().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::health::CONDITIONS;
+
+    #[test]
+    fn no_member_rings_for_what_the_leader_sees_by_itself() {
+        let rings = |name: &str| {
+            is_news(&Condition {
+                name: name.into(),
+                ..Kind::DiskSlow.of(Severity::Warning, "why")
+            })
+        };
+        let silent = Vec::from_iter(CONDITIONS.iter().copied().filter(|it| !rings(it)));
+        assert_eq!(
+            silent.join(" "),
+            "voter_down nospace store_nearly_full few_voters sessions_nearly_full token_nearly_full"
+        );
+        assert!(rings("of_a_later_release"));
     }
 }

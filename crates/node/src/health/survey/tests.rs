@@ -1,0 +1,61 @@
+//! Tests of how the reports of several nodes become one.
+
+use super::*;
+use crate::health::CONDITIONS;
+
+fn health(conditions: Vec<Condition>) -> Health {
+    Health {
+        ready: true,
+        conditions,
+        store: None,
+        cluster_version: None,
+        backup_age: None,
+    }
+}
+
+fn warning(name: &str, node: &str) -> Condition {
+    Condition {
+        name: name.into(),
+        node: node.into(),
+        ..Kind::DiskSlow.of(Severity::Warning, "why")
+    }
+}
+
+/// The names that pass the test, of all that we know and one of a later release.
+fn names(test: impl Fn(&str) -> bool) -> String {
+    let all = CONDITIONS.iter().copied().chain(["of_a_later_release"]);
+    Vec::from_iter(all.filter(|it| test(it))).join(" ")
+}
+
+#[test]
+fn what_all_voters_report_alike_is_shown_once() {
+    let is_shown_once = |name: &str| {
+        let mut own = health(vec![warning(name, "ann")]);
+        merge(&mut own, health(vec![warning(name, "bo")]));
+        own.conditions.len() == 1
+    };
+    assert_eq!(
+        names(is_shown_once),
+        "no_leader no_quorum voter_down nospace store_nearly_full shared_full two_clusters \
+         few_voters sessions_nearly_full token_nearly_full"
+    );
+}
+
+#[test]
+fn a_finding_is_left_out_only_if_it_says_nothing_new() {
+    let count = |name: &str, node| {
+        let mut own = health(vec![warning(name, "ann")]);
+        add_findings(&mut own, vec![warning(name, node)], false);
+        own.conditions.len()
+    };
+    assert_eq!(names(|it| count(it, "bo") == 1), "shared_full two_clusters");
+    assert_eq!(names(|it| count(it, "ann") == 2), "voter_unreachable");
+}
+
+#[test]
+fn only_links_and_clocks_need_two_nodes_to_be_seen() {
+    assert_eq!(
+        names(|it| warning(it, "ann").scope() == Scope::Pair),
+        "clocks_apart link_broken link_narrow"
+    );
+}
