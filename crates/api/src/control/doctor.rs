@@ -7,7 +7,7 @@ use axum::extract::State;
 use dui_client::{Check, CheckState, Code, Diagnosis, Finding, Problem};
 use dui_node::PeerPlace;
 use dui_node::core::diagnosis;
-use dui_node::health::{Condition, Severity};
+use dui_node::health::{Condition, Kind, Severity};
 use futures_util::future::OptionFuture;
 use serde::{Deserialize, Serialize};
 use utoipa::IntoParams;
@@ -122,7 +122,7 @@ fn for_joined_host(found: &mut Diagnosis) {
 
 fn with_health(mut found: Diagnosis, conditions: Vec<Condition>) -> Diagnosis {
     let is_well = conditions.iter().all(|it| it.severity == Severity::Info);
-    if let Some(narrow) = conditions.iter().find(|it| it.name == "link_narrow")
+    if let Some(narrow) = conditions.iter().find(|it| it.is_any(&[Kind::LinkNarrow]))
         && let Some(check) = found.checks.iter_mut().find(|it| it.name == "packet_size")
     {
         (check.state, check.subject) = (CheckState::Wrong, narrow.node.clone());

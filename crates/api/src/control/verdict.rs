@@ -2,7 +2,7 @@
 
 use dui_client::{HealthCondition, HealthReport, StoreUse};
 use dui_node::core::MemberState;
-use dui_node::health::{Condition, Health, Severity};
+use dui_node::health::{Condition, Health, Kind, Severity};
 
 use crate::access::auth::{Principal, Role};
 use crate::app::App;
@@ -18,7 +18,7 @@ pub(crate) async fn report(
     client: &Principal,
     health: Health,
 ) -> Result<HealthReport, Refusal> {
-    let health = match client.role() {
+    let mut health = match client.role() {
         Role::Admin => health,
         _ => health.anonymous(),
     };
@@ -26,15 +26,12 @@ pub(crate) async fn report(
         failed_members(app, &health).await?,
         down::condition(app, client),
     ];
+    let all = &mut health.conditions;
+    let faults = all.partition_point(|it| it.severity > Severity::Info);
+    all.splice(faults..faults, further.into_iter().flatten());
     let mut report = HealthReport::default();
     report.ready = health.ready;
     report.conditions = health.conditions.into_iter().map(condition).collect();
-    let faults = report
-        .conditions
-        .partition_point(|it| it.severity != "info");
-    report
-        .conditions
-        .splice(faults..faults, further.into_iter().flatten());
     report.verdict = Some(report.judged().into());
     report.cluster_version = health.cluster_version;
     report.backup_age_ms = health.backup_age.map(|it| it.as_millis() as u64);
@@ -61,13 +58,13 @@ pub(crate) async fn gauge(app: &App) -> Result<Option<u8>, Refusal> {
 }
 
 /// Leaves out the voters that another condition names.
-async fn failed_members(app: &App, health: &Health) -> Result<Option<HealthCondition>, Refusal> {
+async fn failed_members(app: &App, health: &Health) -> Result<Option<Condition>, Refusal> {
     let node = app.handle();
     if ask(node.state_counts()).await?.of(MemberState::Failed) == 0 {
         return Ok(None);
     }
     let names_voters = |it: &Condition| {
-        ["voter_down", "no_quorum"].contains(&&*it.name) && it.severity > Severity::Info
+        it.is_any(&[Kind::VoterDown, Kind::NoQuorum]) && it.severity > Severity::Info
     };
     let news = ask(node.leader()).await?.news;
     let named = news
@@ -76,18 +73,16 @@ async fn failed_members(app: &App, health: &Health) -> Result<Option<HealthCondi
     let mut failed = ask(node.members()).await?;
     failed.retain(|it| it.state == MemberState::Failed && !named.contains(&it.id));
     let names = Vec::from_iter(failed.iter().take(NAMES_MAX).map(|it| it.name.as_str())).join(", ");
-    let mut it = HealthCondition::default();
-    it.cause = match failed.len() {
+    let cause = match failed.len() {
         0 => return Ok(None),
         1 => format!("1 member has failed: {names}"),
         count @ ..=NAMES_MAX => format!("{count} members have failed: {names}"),
         count => format!("{count} members have failed: {names}, …"),
     };
-    it.remedy = format!(
-        "start it again. If it is gone for good, run \"dui forget {:.12}\"",
-        failed[0].id.to_string()
-    );
-    (it.name, it.severity) = ("members_failed".into(), "warning".into());
+    let first = format!("{:.12}", failed[0].id.to_string());
+    let mut it = Kind::MembersFailed
+        .of(Severity::Warning, cause)
+        .about(&first);
     it.node = ask(node.this()).await?.member.name.to_string();
     Ok(Some(it))
 }

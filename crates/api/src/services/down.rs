@@ -1,9 +1,9 @@
 //! Down: the condition for services without a healthy instance.
 //!
-//! It is no condition of the node's own model, because clients differ in the services they may see.
+//! The node does not find it by itself, because clients differ in the services they may see.
 
-use dui_client::HealthCondition;
 use dui_kv::Level;
+use dui_node::health::{Condition, Kind, Severity};
 use dui_services::catalog::{Catalog, Listed};
 
 use super::access::may;
@@ -12,7 +12,7 @@ use crate::app::App;
 
 const NAMES_MAX: usize = 10;
 
-pub(crate) fn condition(app: &App, client: &Principal) -> Option<HealthCondition> {
+pub(crate) fn condition(app: &App, client: &Principal) -> Option<Condition> {
     let services = app.services().ok()?;
     let down = |catalog: &Catalog| {
         let is_down = |name: &&str| {
@@ -28,9 +28,8 @@ pub(crate) fn condition(app: &App, client: &Principal) -> Option<HealthCondition
             .collect::<Vec<_>>()
     };
     let names = services.read(down).ok()?;
-    let mut it = HealthCondition::default();
-    it.remedy = format!("\"dui services {}\" says why", names.first()?);
-    it.cause = match &names[..] {
+    let first = names.first()?;
+    let cause = match &names[..] {
         [one] => format!("the service {one} has no healthy instance"),
         _ => {
             let shown = names[..names.len().min(NAMES_MAX)].join(", ");
@@ -41,7 +40,7 @@ pub(crate) fn condition(app: &App, client: &Principal) -> Option<HealthCondition
             )
         }
     };
-    (it.name, it.severity) = ("service_down".into(), "warning".into());
+    let mut it = Kind::ServiceDown.of(Severity::Warning, cause).about(first);
     it.node = services.read_own(|_, node| node.name.clone()).ok()?;
     Some(it)
 }

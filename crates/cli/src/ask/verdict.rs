@@ -1,6 +1,7 @@
 //! Verdict: shows the node's verdict on its cluster.
 
 use dui_client::{HealthReport, NodeStatus};
+use dui_node::health::Kind;
 use serde::Serialize;
 
 use crate::table::Cell;
@@ -22,7 +23,7 @@ impl Verdict {
             Some(verdict) => verdict,
             // An older node has no verdict, and no condition for failed members.
             None if problems.is_empty() && status.members.failed > 0 => {
-                problems.push("members_failed".into());
+                problems.push(Kind::MembersFailed.name().into());
                 "warning"
             }
             None => report.map_or("unknown", HealthReport::judged),

@@ -83,8 +83,17 @@ pub struct Condition {
 }
 
 impl Condition {
-    pub(super) fn is_any(&self, kinds: &[Kind]) -> bool {
+    #[doc(hidden)]
+    pub fn is_any(&self, kinds: &[Kind]) -> bool {
         kinds.iter().any(|kind| kind.name() == self.name)
+    }
+
+    /// Fills the `{}` in the remedy.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn about(self, subject: &str) -> Self {
+        let remedy = self.remedy.replace("{}", subject);
+        Self { remedy, ..self }
     }
 
     /// A condition that only a newer release knows counts as one of its node.
@@ -157,6 +166,9 @@ pub(super) enum Scope {
     Gossip,
     /// The voters and their state. The leader sees it by itself, and one report is enough.
     Cluster,
+    /// The cluster, as one client may see it. The API adds it to its answer, so it is in no
+    /// report, log or metric of a node.
+    Answer,
 }
 
 struct Row {
@@ -167,12 +179,11 @@ struct Row {
 
 macro_rules! kinds {
     ($($kind:ident = $name:literal, $scope:ident, $remedy:literal;)+) => {
-        /// The names of all conditions that this version reports.
-        pub const CONDITIONS: &[&str] = &[$($name),+];
-
+        /// A row of the table.
+        #[doc(hidden)]
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-        pub(super) enum Kind {
-            $($kind),+
+        pub enum Kind {
+            $(#[doc = $name] $kind),+
         }
 
         const ROWS: &[Row] = &[$(Row { name: $name, scope: Scope::$scope, remedy: $remedy }),+];
@@ -282,15 +293,35 @@ kinds! {
         "the log event backup_command_failed has its last output; the node tries again within 30 s";
     DutyFailing = "duty_failing", Node, "remove the cause. If the task has ended, restart the node";
     DiskSlow = "disk_slow", Node, "give the data directory a faster disk, or a disk of its own";
+    MembersFailed = "members_failed", Answer,
+        "start it again. If it is gone for good, run \"dui forget {}\"";
+    ServiceDown = "service_down", Answer, "\"dui services {}\" says why";
 }
 
+/// The names of all conditions that this version reports.
+pub const CONDITIONS: &[&str] = {
+    const OF_NODES: &([&str; ROWS.len()], usize) = &{
+        let (mut names, mut count, mut at) = ([""; ROWS.len()], 0, 0);
+        while at < ROWS.len() {
+            if !matches!(ROWS[at].scope, Scope::Answer) {
+                names[count] = ROWS[at].name;
+                count += 1;
+            }
+            at += 1;
+        }
+        (names, count)
+    };
+    OF_NODES.0.split_at(OF_NODES.1).0
+};
+
 impl Kind {
-    fn name(self) -> &'static str {
+    /// The name that users see.
+    pub fn name(self) -> &'static str {
         ROWS[self as usize].name
     }
 
     /// A condition of this kind that leaves the node ready. The caller fills in the node's name.
-    pub(super) fn of(self, severity: Severity, cause: impl Into<String>) -> Condition {
+    pub fn of(self, severity: Severity, cause: impl Into<String>) -> Condition {
         Condition {
             name: self.name().into(),
             node: String::new(),

@@ -29,6 +29,8 @@ mod tests;
 mod visits;
 mod watch;
 
+#[doc(hidden)]
+pub use condition::Kind;
 pub use condition::{CONDITIONS, Condition, Health, Severity, StoreUse, TOP};
 #[doc(hidden)]
 pub use duty::{Duty, Task};

@@ -289,6 +289,23 @@ fn the_manual_lists_every_condition() {
 }
 
 #[test]
+fn a_condition_of_the_api_has_no_metric_and_its_remedy_names_its_subject() {
+    for (kind, remedy) in [
+        (
+            Kind::MembersFailed,
+            "start it again. If it is gone for good, run \"dui forget web\"",
+        ),
+        (Kind::ServiceDown, "\"dui services web\" says why"),
+    ] {
+        assert!(!CONDITIONS.contains(&kind.name()));
+        assert_eq!(
+            kind.of(super::Severity::Warning, "why").about("web").remedy,
+            remedy
+        );
+    }
+}
+
+#[test]
 fn a_manager_is_not_ready_beside_the_voter_that_it_replaces() {
     let mut ann = Patient::new(Seat::StandBy);
     (ann.facts.cluster.voters, ann.facts.cluster.has_namesake) = (3, true);
