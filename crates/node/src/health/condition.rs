@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// In a cause, this comes before the first row of `dui top`.
+/// In a cause, this comes before the part that names clients or keys. It never changes: a node of
+/// 0.4.0 hides that part by it. So does a bug report, which gets causes only as text.
 #[doc(hidden)]
 pub const TOP: &str = "; top: ";
 
@@ -38,8 +39,10 @@ impl Health {
     #[doc(hidden)]
     #[must_use]
     pub fn anonymous(mut self) -> Self {
-        for Condition { cause, .. } in &mut self.conditions {
-            cause.truncate(cause.find(TOP).unwrap_or(cause.len()));
+        for it in &mut self.conditions {
+            if let Some(cause) = it.anonymous_cause.take() {
+                it.cause = cause;
+            }
         }
         self
     }
@@ -80,6 +83,9 @@ pub struct Condition {
     pub remedy: String,
     /// For how long the node has observed the condition.
     pub lasted: Duration,
+    /// `cause` without its private part, if it has one.
+    #[serde(skip)]
+    pub(super) anonymous_cause: Option<String>,
 }
 
 impl Condition {
@@ -100,6 +106,22 @@ impl Condition {
     pub(super) fn scope(&self) -> Scope {
         let row = ROWS.iter().find(|it| it.name == self.name);
         row.map_or(Scope::Node, |it| it.scope)
+    }
+
+    /// Adds the private part of the cause: the client or the keys that contribute most.
+    pub(super) fn blaming(self, top: Option<String>) -> Self {
+        let top = top.map_or(String::new(), |it| format!("{TOP}{it}"));
+        let whole = format!("{}{top}", self.cause);
+        self.with_whole_cause(whole)
+    }
+
+    /// The present cause stays the one that anybody may see.
+    pub(super) fn with_whole_cause(mut self, whole: String) -> Self {
+        if whole != self.cause {
+            let public = std::mem::replace(&mut self.cause, whole);
+            self.anonymous_cause.get_or_insert(public);
+        }
+        self
     }
 
     pub(super) fn unready_if(self, unready: bool) -> Self {
@@ -330,6 +352,7 @@ impl Kind {
             cause: cause.into(),
             remedy: ROWS[self as usize].remedy.into(),
             lasted: Duration::ZERO,
+            anonymous_cause: None,
         }
     }
 }

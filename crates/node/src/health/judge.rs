@@ -12,7 +12,7 @@ use dui_flow::peer_port::Fill;
 use dui_kv::consul::SESSIONS_MAX;
 
 use super::condition::Severity::{Critical, Info, Warning};
-use super::condition::{Condition, Kind, Severity, StoreUse, TOP};
+use super::condition::{Condition, Kind, Severity, StoreUse};
 use super::facts::{Facts, Log, Past, Replica, Seat, Shared};
 use crate::managers::Copies;
 use crate::service::top::pressure::{Pressure, in_words};
@@ -218,7 +218,9 @@ fn lag(facts: &Facts, past: &Past) -> Option<Condition> {
         }
         Log::Stalled => {
             let cause = "no majority stores the records of this leader";
-            Kind::WritesStalled.of(Critical, with_busiest(cause, &facts.pressure))
+            Kind::WritesStalled
+                .of(Critical, cause)
+                .blaming(busiest(&facts.pressure))
         }
         Log::Unled if facts.cluster.leaderless.is_none() => {
             Kind::NotFollowing.of(Critical, "this voter gets no records from the leader")
@@ -348,50 +350,46 @@ fn space(own: &Replica, pressure: &Pressure) -> Option<Condition> {
     if quota_bytes < own.wanted_quota_bytes {
         cause += " (a voter's disk or the leader's setting lowers the quota)";
     }
-    cause.extend(pressure.largest.iter().map(|it| format!("{TOP}{it}")));
-    if own.alarm {
-        let cause = format!("the alarm NOSPACE refuses puts; {cause}");
-        return Some(Kind::NoSpace.of(Critical, cause));
-    }
-    is_nearly_full((bytes, quota_bytes)).then(|| Kind::StoreNearlyFull.of(Warning, cause))
+    let found = if own.alarm {
+        Kind::NoSpace.of(Critical, format!("the alarm NOSPACE refuses puts; {cause}"))
+    } else if is_nearly_full((bytes, quota_bytes)) {
+        Kind::StoreNearlyFull.of(Warning, cause)
+    } else {
+        return None;
+    };
+    Some(found.blaming(pressure.largest.clone()))
 }
 
 fn clients(pressure: &Pressure) -> Vec<Condition> {
     let mut found = Vec::new();
     if is_nearly_full((pressure.sessions, SESSIONS_MAX as u64)) {
-        let mut cause = format!(
+        let cause = format!(
             "{} of {SESSIONS_MAX} sessions are in use",
             pressure.sessions
         );
-        cause.extend(
-            pressure
-                .most_sessions
-                .iter()
-                .map(|it| format!("{TOP}{}", in_words(it))),
-        );
-        found.push(Kind::SessionsNearlyFull.of(Warning, cause));
+        let top = pressure.most_sessions.as_ref().map(in_words);
+        found.push(Kind::SessionsNearlyFull.of(Warning, cause).blaming(top));
     }
     if let Some((name, bytes, quota)) = &pressure.fullest
         && is_nearly_full((*bytes, *quota))
     {
-        let cause = format!(
-            "a token uses {} % of its quota{TOP}the token {name}",
-            bytes * 100 / quota
-        );
-        found.push(Kind::TokenNearlyFull.of(Warning, cause));
+        let cause = format!("a token uses {} % of its quota", bytes * 100 / quota);
+        let top = Some(format!("the token {name}"));
+        found.push(Kind::TokenNearlyFull.of(Warning, cause).blaming(top));
     }
     if pressure.is_crowded {
         let cause = "some writes wait more than a second for their turn";
-        found.push(Kind::WritesQueued.of(Info, with_busiest(cause, pressure)));
+        found.push(
+            Kind::WritesQueued
+                .of(Info, cause)
+                .blaming(busiest(pressure)),
+        );
     }
     found
 }
 
-fn with_busiest(cause: &str, pressure: &Pressure) -> String {
-    match &pressure.busiest {
-        Some(client) => format!("{cause}{TOP}{}", in_words(client)),
-        None => cause.into(),
-    }
+fn busiest(pressure: &Pressure) -> Option<String> {
+    pressure.busiest.as_ref().map(in_words)
 }
 
 fn replica(own: &Replica) -> Vec<Condition> {

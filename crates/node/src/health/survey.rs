@@ -40,6 +40,7 @@ const MANAGERS_MAX: usize = 7;
 #[derive(Serialize, Deserialize)]
 pub(super) struct Report {
     leads: bool,
+    /// Without the private parts of the causes.
     pub(super) health: Health,
     /// Only from the leader: see [`Handle::matched`]. An older release omits it.
     #[serde(default)]
@@ -53,6 +54,31 @@ pub(super) struct Report {
     /// Its wall clock. An older release omits it.
     #[serde(default)]
     pub(super) wall_ms: Option<u64>,
+}
+
+impl Report {
+    fn new(leads: bool, health: Health) -> Self {
+        let causes = health.conditions.iter().map(|it| it.cause.clone());
+        Self {
+            leads,
+            causes: causes.collect(),
+            health: health.anonymous(),
+            matched: Vec::new(),
+            findings: Vec::new(),
+            wall_ms: None,
+        }
+    }
+
+    /// What only `causes` has is private.
+    fn whole_health(self) -> Health {
+        let (mut health, mut causes) = (self.health, self.causes.into_iter());
+        let whole = |it: Condition| match causes.next() {
+            Some(cause) => it.with_whole_cause(cause),
+            None => it,
+        };
+        health.conditions = health.conditions.into_iter().map(whole).collect();
+        health
+    }
 }
 
 impl Handle {
@@ -93,14 +119,10 @@ impl Handle {
         for (answer, member) in answers {
             match answer {
                 Ok(Some(mut report)) => {
-                    let conditions = report.health.conditions.iter_mut();
-                    conditions
-                        .zip(report.causes)
-                        .for_each(|(it, cause)| it.cause = cause);
                     is_led |= report.leads;
-                    findings.extend(report.findings);
+                    findings.append(&mut report.findings);
                     fresh.push(member.name.to_string());
-                    merge(&mut health, report.health);
+                    merge(&mut health, report.whole_health());
                 }
                 Err(why) if news.is_some() => health.conditions.push(Condition {
                     node: own_name.to_string(),
@@ -287,7 +309,12 @@ fn add_findings(health: &mut Health, findings: Vec<Condition>, is_led: bool) {
             let found = Kind::NotFollowing
                 .of(it.severity, cause)
                 .advising("check this node's links to the managers");
-            (it.name, it.cause, it.remedy) = (found.name, found.cause, found.remedy);
+            it = Condition {
+                node: it.node,
+                unready: it.unready,
+                lasted: it.lasted,
+                ..found
+            };
         }
         let scope = it.scope();
         let is_same = |old: &Condition| match scope {
@@ -337,18 +364,11 @@ impl<S: Service> Service for HealthService<S> {
         Box::pin(async move {
             let health = node.health().await.ok()?;
             let leads = node.is_leading().await.ok()?;
-            let matched = node.matched_here();
             serde_json::to_vec(&Report {
-                leads,
-                causes: health
-                    .conditions
-                    .iter()
-                    .map(|it| it.cause.clone())
-                    .collect(),
-                health: health.anonymous(),
-                matched,
+                matched: node.matched_here(),
                 findings: node.findings(),
                 wall_ms: Some(clock::wall_ms()),
+                ..Report::new(leads, health)
             })
             .ok()
         })

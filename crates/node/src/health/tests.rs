@@ -5,6 +5,8 @@ use std::time::Duration;
 use super::condition::{CONDITIONS, Kind, StoreUse};
 use super::facts::{Facts, Log, Replica, Seat};
 use super::memory::{Change, Memory};
+use crate::Consumer;
+use crate::service::top::pressure::Pressure;
 
 /// A node that was started with `--expect` or with a log.
 struct Patient {
@@ -263,6 +265,45 @@ fn what_all_nodes_can_have_at_once_leaves_them_ready() {
     check("certificate_expired", |it| {
         it.facts.certificate_left = Some(Duration::ZERO)
     });
+}
+
+#[test]
+fn the_name_of_a_client_is_private_whatever_it_contains() {
+    const NAME: &str = "secret; top: secret";
+    let mut ann = Patient::ready_voter();
+    ann.facts.log = Log::Stalled;
+    ann.replica().store.bytes = 81;
+    ann.facts.pressure = Pressure {
+        sessions: 80_001,
+        most_sessions: Some(Consumer::Named(NAME.into())),
+        largest: Some(NAME.into()),
+        fullest: Some((NAME.into(), 9, 10)),
+        is_crowded: true,
+        busiest: Some(Consumer::Named(NAME.into())),
+    };
+    for alarm in [false, true] {
+        ann.replica().alarm = alarm;
+        let (health, _) = ann.memory.assess(ann.now, &ann.facts);
+        let anonymous = health.clone().anonymous().conditions;
+        assert_eq!(anonymous.len(), 5);
+        for (whole, public) in health.conditions.iter().zip(anonymous) {
+            assert!(whole.cause.contains(NAME), "{whole}");
+            assert!(!format!("{public:?}").contains("secret"), "{public:?}");
+            // An older node and a bug report cut the text.
+            assert_eq!(whole.cause.split("; top: ").next(), Some(&*public.cause));
+        }
+    }
+}
+
+#[test]
+fn a_cause_without_a_private_part_is_never_cut() {
+    let mut ann = Patient::ready_voter();
+    ann.facts.log = Log::Failed("/data; top: 1 is read-only".into());
+    let (health, _) = ann.memory.assess(ann.now, &ann.facts);
+    assert_eq!(
+        health.anonymous().conditions[0].cause,
+        "/data; top: 1 is read-only"
+    );
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Tests of how the reports of several nodes become one.
 
+#![allow(clippy::unwrap_used)]
+
 use super::*;
 use crate::health::CONDITIONS;
 
@@ -58,4 +60,47 @@ fn only_links_and_clocks_need_two_nodes_to_be_seen() {
         names(|it| warning(it, "ann").scope() == Scope::Pair),
         "clocks_apart link_broken link_narrow"
     );
+}
+
+const PUBLIC: &str = "a token uses 90 % of its quota";
+const WHOLE: &str = "a token uses 90 % of its quota; top: the token shop; top: batch";
+/// As 0.4.0 writes it.
+const REPORT: &str = concat!(
+    r#"{"leads":true,"health":{"ready":true,"conditions":[{"name":"token_nearly_full","node":"","#,
+    r#""severity":"warning","unready":false,"cause":"a token uses 90 % of its quota","#,
+    r#""remedy":"wait","lasted":{"secs":0,"nanos":0}}],"store":null,"cluster_version":null,"#,
+    r#""backup_age":null},"matched":[],"#,
+    r#""causes":["a token uses 90 % of its quota; top: the token shop; top: batch"],"#,
+    r#""findings":[],"wall_ms":null}"#,
+);
+
+#[test]
+fn a_report_has_the_private_part_where_older_nodes_expect_it() {
+    let found = Kind::TokenNearlyFull
+        .of(Severity::Warning, PUBLIC)
+        .advising("wait");
+    let found = found.blaming(Some("the token shop; top: batch".into()));
+    let report = Report::new(true, health(vec![found]));
+    assert_eq!(serde_json::to_string(&report).unwrap(), REPORT);
+}
+
+#[test]
+fn the_private_part_of_another_node_stays_private() {
+    let other_words = "shop uses too much";
+    for (report, for_admin) in [
+        (REPORT.to_owned(), WHOLE),
+        (REPORT.replace(WHOLE, other_words), other_words),
+        // Releases before 0.4.0 name no clients.
+        (
+            REPORT.replace(&format!(r#""causes":["{WHOLE}"],"#), ""),
+            PUBLIC,
+        ),
+    ] {
+        let report: Report = serde_json::from_str(&report).unwrap();
+        let mut own = health(Vec::new());
+        merge(&mut own, report.whole_health());
+        add_findings(&mut own, Vec::new(), true);
+        assert_eq!(own.conditions[0].cause, for_admin);
+        assert_eq!(own.anonymous().conditions[0].cause, PUBLIC);
+    }
 }
