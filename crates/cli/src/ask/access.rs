@@ -12,16 +12,13 @@ use dui_trust::secrets::id_of_invitation;
 
 use super::certificate;
 use super::client::client;
-use super::status::size;
+use super::phrases::{size, some_of};
 use crate::args::{Ask, CreateArgs, InviteArgs, InviteCommand, RevokeArgs, ShowArgs, TokenRights};
 use crate::failure::Failure;
 use crate::screen::Screen;
 use crate::stderr;
 use crate::table::{Cell, Table};
 use crate::text::Text;
-
-/// How many names a message lists.
-const NAMES_MAX: usize = 10;
 
 pub(crate) async fn invite(args: InviteArgs) -> Result<(), Failure> {
     match args.command {
@@ -277,13 +274,6 @@ pub(crate) async fn ca(ask: &Ask) -> Result<(), Failure> {
         Text::line(ca)
     };
     Ok(Screen::stdout().print(&text)?)
-}
-
-pub(super) fn some_of(names: &[String]) -> String {
-    match names.split_at_checked(NAMES_MAX) {
-        Some((some, more @ [_, ..])) => format!("{} and {} more", some.join(", "), more.len()),
-        _ => names.join(", "),
-    }
 }
 
 fn written(time: Duration) -> String {

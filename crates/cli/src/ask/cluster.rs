@@ -2,7 +2,7 @@
 
 use dui_client::{ClusterStatus, MemberState, NodeStatus};
 
-use super::query::without_answer;
+use super::phrases::without_answer;
 use crate::table::{Cell, Layout, Table};
 use crate::text::{Paint, Text};
 

@@ -1,17 +1,12 @@
-//! Consistent entries: `put`, `get`, `delete` and `list` with `--consistent`, and
-//! `compact`.
+//! Consistent entries: `put`, `get`, `delete` and `list` with `--consistent`.
 
 use std::collections::VecDeque;
 
-use dui_client::{
-    ChangeKind, Client, ConsistentChange, ConsistentEntry, ConsistentOptions, ReadOptions, Txn,
-    TxnOperation,
-};
+use dui_client::{Client, ConsistentEntry, ConsistentOptions, ReadOptions, Txn, TxnOperation};
 
-use super::client::client;
 use super::plan::way_back;
 use super::value::{show, shown};
-use crate::args::{CompactArgs, DeleteArgs, GetArgs, ListArgs, PutArgs, ReadConsistent};
+use crate::args::{DeleteArgs, GetArgs, ListArgs, PutArgs, ReadConsistent};
 use crate::failure::Failure;
 use crate::screen::Screen;
 use crate::stderr;
@@ -126,13 +121,6 @@ pub(super) async fn list(client: &Client, args: &ListArgs) -> Result<(), Failure
     Ok(())
 }
 
-/// Removes old revisions.
-pub(crate) async fn compact(args: CompactArgs) -> Result<(), Failure> {
-    let kept = client(&args.ask)?.compact(args.revision).await?;
-    let text = || Text::line(format!("revisions before {} are gone", kept.revision));
-    Screen::stdout().answer(args.json, &kept, text)
-}
-
 fn row(entry: &ConsistentEntry) -> Vec<Cell> {
     vec![
         entry.key.as_str().into(),
@@ -142,19 +130,6 @@ fn row(entry: &ConsistentEntry) -> Vec<Cell> {
         entry.version.to_string().into(),
         entry.lease.as_deref().unwrap_or("-").into(),
     ]
-}
-
-/// Describes a change in one line. The line shows the revision, but no timestamp.
-pub(super) fn change(change: &ConsistentChange) -> String {
-    let ConsistentChange { change, entry } = change;
-    let (revision, key) = (entry.revision, &entry.key);
-    match change {
-        ChangeKind::Put => format!(
-            "put        {key}  {} (revision {revision})",
-            shown(&entry.value)
-        ),
-        _ => format!("deleted    {key} (revision {revision})"),
-    }
 }
 
 /// Builds the options for `--if-revision` and `--guarded`. Both puts and deletes have these flags.

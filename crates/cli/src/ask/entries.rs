@@ -4,9 +4,7 @@
 
 use std::time::Duration;
 
-use dui_client::{
-    Ack, ChangeKind, Client, Entry, ReadOptions, SharedChange, WriteOptions, Written,
-};
+use dui_client::{Ack, Client, Entry, ReadOptions, WriteOptions, Written};
 use tokio::time::timeout;
 
 use super::client::{client, open_input};
@@ -160,17 +158,6 @@ fn row(entry: &Entry, names: &Names, clock: &Clock) -> Vec<Cell> {
         clock.show(&entry.at).into(),
         names.of(&entry.updated_by).into(),
     ]
-}
-
-/// Describes a change in one line.
-pub(super) fn change(change: &SharedChange, clock: &Clock) -> String {
-    let SharedChange { change, entry } = change;
-    let (at, key) = (clock.show(&entry.at), &entry.key);
-    match change {
-        ChangeKind::Put => format!("{at}  put        {key}  {}", shown(&entry.value)),
-        ChangeKind::Deleted => format!("{at}  deleted    {key}"),
-        _ => format!("{at}  expired    {key}"),
-    }
 }
 
 /// Converts `--ack` and `--timeout` to the options of a write.

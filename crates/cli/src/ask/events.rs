@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use dui_client::{EventFilter, EventList, Payload, UserEvent, WatchEvent, WatchFilter};
+use dui_client::{EventFilter, EventList, UserEvent, WatchEvent, WatchFilter};
 
 use super::client::{client, read};
 use super::names::Names;
+use super::phrases::{replayed, shown_payload};
 use crate::args::{EventArgs, EventsArgs};
 use crate::failure::Failure;
 use crate::screen::Screen;
@@ -108,7 +109,7 @@ fn table(events: &[UserEvent], names: &Names, clock: &Clock, layout: Layout) -> 
             clock.show(&event.at).into(),
             event.name.as_str().into(),
             names.of(&event.origin).into(),
-            Cell::value(shown(&event.payload)),
+            Cell::value(shown_payload(&event.payload)),
         ]);
     }
     table.render(layout)
@@ -120,23 +121,9 @@ fn line(event: &UserEvent, names: &Names, clock: &Clock) -> Text {
         clock.show(&event.at),
         event.name,
         names.of(&event.origin),
-        shown(&event.payload),
+        shown_payload(&event.payload),
         replayed(event)
     ))
-}
-
-/// Returns a suffix that marks a replayed event, or an empty string for other events. An event is
-/// replayed if it was published before the node started.
-pub(super) fn replayed(event: &UserEvent) -> &'static str {
-    if event.replayed { "  (replayed)" } else { "" }
-}
-
-/// Returns the payload as a string, or its size in bytes if it is not UTF-8.
-pub(super) fn shown(payload: &Payload) -> String {
-    match payload {
-        Payload::Text(text) => text.clone(),
-        Payload::Base64(bytes) => format!("({} bytes)", bytes.0.len()),
-    }
 }
 
 #[cfg(test)]

@@ -6,8 +6,8 @@ use dui_client::{Client, Error, Expulsion, Rollout};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
-use super::access::some_of;
 use super::client::client;
+use super::phrases::some_of;
 use crate::args::{Ask, ExpelArgs};
 use crate::failure::Failure;
 use crate::screen::Screen;

@@ -5,6 +5,7 @@ use dui_node::kv::history::{Ask, LIMIT_MAX, cursor_before};
 
 use super::client::client;
 use super::past::Past;
+use super::phrases::{UNKNOWN, author};
 use super::size::check_key;
 use super::value::shown;
 use crate::args::HistoryArgs;
@@ -15,8 +16,6 @@ use crate::stderr;
 use crate::table::{Cell, Table};
 use crate::text::Text;
 use crate::time::Clock;
-
-const UNKNOWN: &str = "unknown";
 
 /// Lists the changes, newest first.
 pub(crate) async fn history(args: HistoryArgs) -> Result<(), Failure> {
@@ -110,13 +109,4 @@ fn row(version: &PastVersion, is_prefix: bool, clock: &Clock) -> Vec<Cell> {
         at,
         by,
     ]
-}
-
-pub(super) fn author(version: &PastVersion) -> String {
-    let by = version.by.as_deref().unwrap_or(UNKNOWN);
-    match version.cause.as_deref() {
-        Some("lease_expired") => "(lease expired)".into(),
-        Some("lease_revoked") => format!("{by} (lease revoked)"),
-        _ => by.into(),
-    }
 }

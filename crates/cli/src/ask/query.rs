@@ -1,9 +1,10 @@
 //! Query: `dui query` sends a query to many members at the same time, and shows their answers.
 
-use dui_client::{QueryOptions, QueryResult, SilentMember};
+use dui_client::{QueryOptions, QueryResult};
 
 use super::client::client;
 use super::events;
+use super::phrases::{shown_payload, without_answer};
 use crate::args::QueryArgs;
 use crate::failure::{FAILED, Failure};
 use crate::screen::Screen;
@@ -33,7 +34,7 @@ fn picture(result: &QueryResult, layout: Layout) -> Text {
     if !answers.is_empty() {
         let mut table = Table::new(&["NAME", "AFTER", "ANSWER"]);
         for answer in answers {
-            let payload = events::shown(&answer.payload);
+            let payload = shown_payload(&answer.payload);
             table.row(vec![
                 answer.name.as_str().into(),
                 format!("{:.1}ms", answer.after_ms).into(),
@@ -48,21 +49,9 @@ fn picture(result: &QueryResult, layout: Layout) -> Text {
     text
 }
 
-/// Lists the members that have not answered.
-pub(super) fn without_answer(silent: &[SilentMember], layout: Layout) -> Text {
-    if silent.is_empty() {
-        return Text::default();
-    }
-    let mut table = Table::new(&["NO ANSWER", "REASON"]);
-    for member in silent {
-        table.row(vec![member.name.as_str().into(), Cell::prose(&member.why)]);
-    }
-    table.render(layout)
-}
-
 #[cfg(test)]
 mod tests {
-    use dui_client::QueryAnswer;
+    use dui_client::{QueryAnswer, SilentMember};
 
     use super::*;
     use crate::table::tests::pipe;

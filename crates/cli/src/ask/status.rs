@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use super::client::client;
 use super::cluster;
+use super::phrases::size;
 use super::verdict::Verdict;
 use crate::args::StatusArgs;
 use crate::failure::{FAILED, Failure};
@@ -264,21 +265,6 @@ fn disk(disk: Option<&DiskUse>) -> Cell {
         }
         None => Cell::prose("none: this node keeps everything in memory"),
     }
-}
-
-/// A number of bytes in a short form, such as `12 bytes`, `3.4 KiB` or `256.0 MiB`.
-pub(super) fn size(bytes: u64) -> String {
-    const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];
-    if bytes < 1_024 {
-        return format!("{bytes} bytes");
-    }
-    let mut count = bytes as f64 / 1_024.0;
-    let mut unit = 0;
-    while count >= 1_024.0 && unit + 1 < UNITS.len() {
-        count /= 1_024.0;
-        unit += 1;
-    }
-    format!("{count:.1} {}", UNITS[unit])
 }
 
 #[cfg(test)]

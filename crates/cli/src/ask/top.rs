@@ -6,7 +6,7 @@ use dui_client::Top;
 use tokio::time::sleep;
 
 use super::client::client;
-use super::status::size;
+use super::phrases::size;
 use crate::args::TopArgs;
 use crate::failure::Failure;
 use crate::screen::Screen;

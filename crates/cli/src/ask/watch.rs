@@ -1,12 +1,16 @@
 //! Watch: `dui watch` shows events when they happen.
 
-use dui_client::{ChangeKind, Instance, Member, UserEvent, View, WatchEvent};
+use dui_client::{
+    ChangeKind, ConsistentChange, Instance, Member, SharedChange, UserEvent, View, WatchEvent,
+};
 
 use super::client::reach;
 use super::names::Names;
+use super::phrases::{replayed, shown_payload};
 use super::source::{Source, filter};
 use super::told::Seen;
-use super::{consistent, entries, events, handlers, leader, views};
+use super::value::shown;
+use super::{handlers, leader, views};
 use crate::args::WatchArgs;
 use crate::failure::Failure;
 use crate::screen::Screen;
@@ -90,14 +94,38 @@ fn for_people(event: &WatchEvent, names: &Names, clock: &Clock) -> Text {
             ))
         }
         WatchEvent::UserEvent(event) => user_event(event, clock),
-        WatchEvent::SharedChanged(change) => Text::line(entries::change(change, clock)),
-        WatchEvent::ConsistentChanged(change) => now(&consistent::change(change)),
+        WatchEvent::SharedChanged(change) => Text::line(shared_change(change, clock)),
+        WatchEvent::ConsistentChanged(change) => now(&consistent_change(change)),
         WatchEvent::Compacted(from) => now(&format!(
             "compacted  changes before revision {} are missing: read the entries again",
             from.revision
         )),
         WatchEvent::Leaving => Text::line("the watched node is leaving; it sends no more changes"),
         _ => Text::default(),
+    }
+}
+
+/// Describes a change in one line.
+fn shared_change(change: &SharedChange, clock: &Clock) -> String {
+    let SharedChange { change, entry } = change;
+    let (at, key) = (clock.show(&entry.at), &entry.key);
+    match change {
+        ChangeKind::Put => format!("{at}  put        {key}  {}", shown(&entry.value)),
+        ChangeKind::Deleted => format!("{at}  deleted    {key}"),
+        _ => format!("{at}  expired    {key}"),
+    }
+}
+
+/// Describes a change in one line. The line shows the revision, but no timestamp.
+fn consistent_change(change: &ConsistentChange) -> String {
+    let ConsistentChange { change, entry } = change;
+    let (revision, key) = (entry.revision, &entry.key);
+    match change {
+        ChangeKind::Put => format!(
+            "put        {key}  {} (revision {revision})",
+            shown(&entry.value)
+        ),
+        _ => format!("deleted    {key} (revision {revision})"),
     }
 }
 
@@ -111,10 +139,10 @@ fn of_instance(change: ChangeKind, it: &Instance, clock: &Clock) -> Text {
 }
 
 fn user_event(event: &UserEvent, clock: &Clock) -> Text {
-    let payload = events::shown(&event.payload);
+    let payload = shown_payload(&event.payload);
     let at = clock.show(&event.at);
     let line = format!("{at}  event      {}  {payload}", event.name);
-    Text::line(format!("{}{}", line.trim_end(), events::replayed(event)))
+    Text::line(format!("{}{}", line.trim_end(), replayed(event)))
 }
 
 #[cfg(test)]

@@ -12,8 +12,8 @@ use serde_json::{Value, json};
 
 use super::undo::{undo_command, way_back};
 use super::{Content, Edit, Plan};
-use crate::ask::history::author;
 use crate::ask::past::{NEWEST, Past, entries_at};
+use crate::ask::phrases::author;
 use crate::bar::Bar;
 use crate::failure::Failure;
 use crate::screen::Screen;

@@ -1,16 +1,14 @@
-//! Acts: the commands `dui leave`, `forget` and `health`, which change or check a node.
+//! Leave: `dui leave` makes a node leave its cluster.
 
 use std::time::Duration;
 
 use dui::owner;
-use dui_client::{Client, Code, Error, LeaveOutcome, Probe};
+use dui_client::{Client, Code, Error, LeaveOutcome};
 
-use super::client::{client, client_of_one};
-use crate::args::{ForgetArgs, HealthArgs, LeaveArgs};
-use crate::failure::{FAILED, Failure};
-use crate::local;
+use super::client::client_of_one;
+use crate::args::LeaveArgs;
+use crate::failure::Failure;
 use crate::screen::Screen;
-use crate::stderr;
 use crate::text::Text;
 
 /// Makes the node leave its cluster. Without `--wait`, this function returns as soon as the node
@@ -85,39 +83,4 @@ fn report(outcome: &LeaveOutcome) -> Result<(), Failure> {
         _ => format!("left; {acked} of {wanted} peers confirmed"),
     };
     Ok(Screen::stdout().print(&Text::line(text))?)
-}
-
-/// Removes a member permanently.
-pub(crate) async fn forget(args: ForgetArgs) -> Result<(), Failure> {
-    let member = client(&args.ask)?.forget(&args.node, args.force).await?;
-    let text = || {
-        Text::line(match (&*member.name, &member.id) {
-            ("", id) => format!("{id} is forgotten"),
-            (name, id) => format!("{name} ({id}) is forgotten"),
-        })
-    };
-    Screen::stdout().answer(args.json, &member, text)?;
-    if !args.json {
-        stderr::write(
-            "Its host keeps the keys, and can return as a new node. \"dui expel\" shuts a host out.\n",
-        );
-    }
-    Ok(())
-}
-
-/// Checks a node at its health port.
-pub(crate) async fn health(args: HealthArgs) -> Result<(), Failure> {
-    let given = args.addr.filter(|address| !address.is_empty());
-    let client = Client::new(&given.map_or_else(local::health, |it| local::health_at(&it)))?;
-    let (probe, answer) = if args.ready {
-        (Probe::Ready, "ready")
-    } else {
-        (Probe::Live, "live")
-    };
-    // A node that does not answer is not healthy. So every error gives the exit code `FAILED`.
-    client.probe(probe).await.map_err(|error| Failure {
-        code: FAILED,
-        ..error.into()
-    })?;
-    Ok(Screen::stdout().print(&Text::line(answer))?)
 }
