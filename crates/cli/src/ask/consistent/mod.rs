@@ -1,0 +1,7 @@
+//! Consistent: the commands of the group "Work with consistent entries".
+
+pub(super) mod compact;
+pub(super) mod history;
+pub(super) mod lease;
+pub(super) mod revert;
+pub(super) mod txn;

@@ -1,0 +1,207 @@
+//! Import: `dui import` writes the entries that dui, etcd or Consul has exported.
+//!
+//! `split` finds the records in the file, `record` reads each of them, and `store` writes them in
+//! batches. The import stops at the first record that is not a valid entry.
+//!
+//! A `folder` and a `map` are read `whole` first, and so is each source of `--sync`.
+
+mod arrays;
+mod bounded;
+mod folder;
+mod input;
+mod map;
+mod record;
+mod split;
+mod store;
+mod whole;
+
+use std::mem::take;
+
+use dui_client::Client;
+
+use self::record::{Losses, Record};
+use self::split::Pieces;
+use self::store::{Store, bytes_of};
+use super::entries::write_options;
+use crate::args::ImportArgs;
+use crate::ask::common::client::client;
+use crate::ask::common::plan::{Plan, Wanted};
+use crate::ask::common::progress::Progress;
+use crate::failure::Failure;
+use crate::screen::Screen;
+use crate::stderr;
+use crate::text::{Text, escape};
+
+/// The line of a record whose source was read whole.
+const NO_LINE: u64 = 0;
+
+/// Reads entries from a file, and writes them to the cluster.
+pub(crate) async fn import(args: ImportArgs) -> Result<(), Failure> {
+    let (mut progress, mut losses) = (Progress::default(), Losses::default());
+    let store = match args.consistent || args.sync {
+        true => Store::Consistent,
+        false => Store::Shared(write_options(&args.durability)),
+    };
+    let copied = match args.sync || args.dry_run {
+        true => compare(&args, &store, &mut losses).await,
+        false => copy(&args, &store, &mut progress, &mut losses).await,
+    };
+    progress.clear();
+    for warning in losses.warnings() {
+        stderr::write(Text::line(format!("dui: warning: {warning}")).as_str());
+    }
+    if losses.of_consul {
+        stderr::write(
+            "dui: warning: Consul's clients see only consistent entries: import with --consistent for them\n",
+        );
+    }
+    if args.sync || args.dry_run {
+        return copied;
+    }
+    copied?;
+    let count = progress.count;
+    let entries = if count == 1 { "entry" } else { "entries" };
+    Ok(Screen::stdout().print(&Text::line(format!("{count} {entries} imported")))?)
+}
+
+/// Shows what differs. Unless it is a dry run, then writes just that.
+async fn compare(args: &ImportArgs, store: &Store, losses: &mut Losses) -> Result<(), Failure> {
+    if args.sync && args.prefix.as_deref() == Some("") {
+        return Err(Failure::usage(
+            "with an empty prefix, --sync would remove the keys of every other program: name one, such as shop/",
+        ));
+    }
+    let (client, records) = (client(&args.ask)?, whole::read(args, store, losses)?);
+    let wanted = Wanted::from_iter(records.into_iter().map(|it| whole::wanted(it, args)));
+    if args.sync && wanted.is_empty() {
+        return Err(Failure::failed(
+            "the source has no entry, so nothing was changed: to remove all, use \"dui delete --prefix PREFIX --consistent\"",
+        ));
+    }
+    let (prefix, count) = (args.prefix.as_deref().unwrap_or_default(), wanted.len());
+    let plan = match store {
+        Store::Consistent => Plan::new(&client, prefix, wanted, args.sync).await?,
+        Store::Shared(_) => Plan::of_shared(&client, prefix, wanted).await?,
+    };
+    if let Some(key) = plan.blocked() {
+        let key = escape(&String::from_utf8_lossy(key));
+        return Err(Failure::failed(format!(
+            "'{key}' has a lease or a lock, so nothing was changed: delete it, or take it out of the source"
+        )));
+    }
+    if args.dry_run || plan.is_empty() {
+        return Ok(plan.show(true)?);
+    }
+    let (added, removed) = plan.added_and_removed();
+    if losses.may_be_error && plan.puts().next().is_some() && removed > 2 * (count - added) {
+        return Err(Failure::failed(format!(
+            "the source lacks {removed} of the present keys, and may be an error message, so nothing was changed: check it with --dry-run, and pass it as a file"
+        )));
+    }
+    // Values can be secrets, and this runs in pipelines that keep their logs.
+    plan.show(false).map_err(Plan::unseen)?;
+    plan.apply(&client, "repeat the command").await
+}
+
+async fn copy(
+    args: &ImportArgs,
+    store: &Store,
+    progress: &mut Progress,
+    losses: &mut Losses,
+) -> Result<(), Failure> {
+    let name = args.file.display().to_string();
+    let failed = |error| Failure::failed(format!("cannot read {name}: {error}"));
+    let mut batch = Batch {
+        client: client(&args.ask)?,
+        store,
+        records: Vec::new(),
+        lines: Vec::new(),
+        bytes: 0,
+        progress,
+    };
+    if args.from <= 1 && whole::is_needed(args).map_err(failed)? {
+        for record in whole::read(args, store, losses)? {
+            batch.add(NO_LINE, record).await?;
+        }
+        if !args.consistent {
+            stderr::write(
+                "dui: these are shared entries: --consistent and --sync write consistent ones\n",
+            );
+        }
+        return batch.write().await;
+    }
+    let text = input::open(&args.file).map_err(failed)?;
+    let mut pieces = arrays::Arrays::new(Pieces::new(text, store.record_bytes_max()));
+    while let Some(piece) = pieces.next().map_err(failed)? {
+        losses.has_doubt = pieces.has_doubt;
+        if piece.last_line < args.from {
+            continue;
+        }
+        let line = piece.line;
+        let record = record::parse(&piece, losses).and_then(|record| match record {
+            Some(record) => store.check(&record, losses).map(|()| Some(record)),
+            None => Ok(None),
+        });
+        match record {
+            Ok(Some(record)) => batch.add(line, record).await?,
+            Ok(None) => {}
+            Err(why) => {
+                batch.write().await?;
+                let text = format!("line {line} of {name} is not a valid entry: {why}");
+                return Err(unfinished(Failure::failed(text), line));
+            }
+        }
+    }
+    batch.write().await
+}
+
+/// The queued records, which will be sent together.
+struct Batch<'a> {
+    client: Client,
+    store: &'a Store,
+    records: Vec<Record>,
+    /// The line in which each record begins.
+    lines: Vec<u64>,
+    bytes: usize,
+    progress: &'a mut Progress,
+}
+
+impl Batch<'_> {
+    async fn add(&mut self, line: u64, record: Record) -> Result<(), Failure> {
+        if !self.store.has_room(&self.records, self.bytes, &record) {
+            self.write().await?;
+        }
+        self.bytes += bytes_of(&record);
+        self.records.push(record);
+        self.lines.push(line);
+        Ok(())
+    }
+
+    /// Sends all queued records.
+    async fn write(&mut self) -> Result<(), Failure> {
+        let (records, lines) = (take(&mut self.records), take(&mut self.lines));
+        self.bytes = 0;
+        let Some(first) = lines.first() else {
+            return Ok(());
+        };
+        let written = self.store.write(&self.client, records).await;
+        written
+            .map_err(|(index, failure)| unfinished(failure, *lines.get(index).unwrap_or(first)))?;
+        self.progress.add(lines.len());
+        Ok(())
+    }
+}
+
+/// Adds a hint to an error message. The hint tells the user to resume the import at `line`. The
+/// resumed import might write some entries a second time, which is harmless.
+fn unfinished(Failure { code, text }: Failure, line: u64) -> Failure {
+    let text = match line {
+        NO_LINE => {
+            format!("{text}\nsome entries may be imported: fix the cause, then repeat the command")
+        }
+        _ => format!(
+            "{text}\nall lines before {line} are imported: fix the cause, then continue with --from {line}"
+        ),
+    };
+    Failure { code, text }
+}
