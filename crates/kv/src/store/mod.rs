@@ -8,12 +8,12 @@
 
 mod adopt;
 mod alarms;
+pub mod client_limits;
 mod consul;
 mod cost;
 mod due;
 mod history;
 mod permit;
-pub mod shares;
 mod sizes;
 mod snapshot;
 pub mod usage;

@@ -5,6 +5,7 @@
 
 mod adoption;
 mod auth;
+mod client_limits;
 mod encoding;
 mod history;
 mod model;
@@ -12,7 +13,6 @@ mod once;
 mod roster;
 mod rules;
 mod sessions;
-mod shares;
 mod steps;
 mod watches;
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use dui_kv::client_limits::check_session;
 use dui_kv::consul::{Listing, Outcome, Pages, Request, Verb};
-use dui_kv::shares::check_session;
 use dui_kv::{AuthError, Change, KeySet, Keys, Level, RangeRequest, Span, Store};
 use prost::{Message, Oneof};
 use tokio::time::timeout;

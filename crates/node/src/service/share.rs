@@ -1,10 +1,10 @@
-//! Share: keeps each client within [its share](dui_kv::shares) of the store.
+//! Share: keeps each client within [its share](dui_kv::client_limits) of the store.
 
 use std::sync::{Arc, Mutex};
 
 use dui_core::mutex::lock;
 use dui_flow::client_shares::{Consumer, Shares};
-use dui_kv::shares::{Claimant, Exceeded, check};
+use dui_kv::client_limits::{Claimant, Exceeded, check};
 use dui_kv::{Change, Level, Store};
 
 use super::access::Service;

@@ -2,10 +2,10 @@
 //!
 //! A write that does not fit is refused before it reaches the log, because a refused write in the
 //! log would still use the disk. `plan` decides, and [`Admission`] carries out the decisions.
-//! Besides, each manager keeps its own log within the limit that `shares` gives it.
+//! Besides, each manager keeps its own log within the limit that `disk_budget` gives it.
 
+mod disk_budget;
 mod plan;
-mod shares;
 #[cfg(test)]
 mod tests;
 
@@ -23,8 +23,8 @@ use tokio::time::{Instant, timeout};
 
 use crate::bugs::CopyBug;
 use crate::group::{Group, GroupError};
+pub use disk_budget::disk_bytes_for;
 use plan::{Plan, Rules, Step};
-pub use shares::disk_bytes_for;
 
 /// How long a new leader waits for the reports of all voters before it raises the quota. A voter
 /// that is down, or that runs an older version, never reports.

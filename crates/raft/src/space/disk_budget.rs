@@ -1,4 +1,4 @@
-//! Shares: how a manager divides its disk.
+//! Disk budget: how a manager divides its disk.
 //!
 //! A new snapshot is complete before the old one and the log are removed. So the disk must hold all
 //! three at once, and each gets a third:

@@ -1,4 +1,4 @@
-//! Shares: how much of the store and of the sessions one client may have.
+//! Client limits: how much of the store and of the sessions one client may have.
 //!
 //! A client may hold 15 times what stays free. So alone it gets 15/16, the next one 15/16 of the
 //! rest, and nothing ever becomes full. For an ordinary write, a client holds all keys that it may

@@ -1,7 +1,7 @@
-//! Shares: no client fills the store or takes all sessions, and large prefixes are found.
+//! Client limits: no client fills the store or takes all sessions, and large prefixes are found.
 
+use dui_kv::client_limits::{Claimant, Exceeded, check, check_session};
 use dui_kv::consul::{Request, SESSIONS_MAX, Session};
-use dui_kv::shares::{Claimant, Exceeded, check, check_session};
 use dui_kv::usage::{bytes_of, largest_prefixes};
 use dui_kv::{
     Change, Command, DeleteRangeRequest, KeySet, LeaseGrantRequest, Level, PutRequest, Rights,
