@@ -7,7 +7,7 @@
 
 mod background;
 mod file;
-mod link;
+mod lan;
 mod lookup;
 mod provider;
 mod reach;
@@ -20,7 +20,7 @@ use tokio::sync::watch;
 
 use crate::host::host_ip::HostIp;
 use crate::options::{self, PeerPlace};
-use link::{Kind, Link};
+use lan::{Kind, Lan};
 pub(crate) use provider::{Find, Provider, Situation};
 pub(crate) use reach::Reach;
 pub(crate) use state::Board;
@@ -73,7 +73,7 @@ impl Discovery {
                 continue;
             }
             let line = board.add(kind.name(), kind.detail(here, port));
-            providers.push(Box::new(Link::open(kind, here, port, line)));
+            providers.push(Box::new(Lan::open(kind, here, port, line)));
         }
         for (name, mut places) in [(lookup::STATIC, fixed), (lookup::DNS, names)] {
             places.sort();

@@ -23,7 +23,6 @@ mod fragments;
 mod giving_way;
 mod handicap;
 mod holding_back;
-mod link;
 mod network;
 mod pace;
 mod parts;
@@ -31,6 +30,7 @@ mod peers;
 mod pipeline;
 mod probes;
 mod reads;
+mod remote;
 mod reports;
 mod room;
 #[cfg(feature = "simulation")]
@@ -75,8 +75,8 @@ use config::config;
 pub use fitness::Fitness;
 use following::Following;
 use fragments::Fragments;
-use link::Network;
 use parts::Parts;
+use remote::Network;
 use room::Room;
 pub use status::StatusWatch;
 

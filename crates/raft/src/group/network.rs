@@ -20,8 +20,8 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
-use super::link::{Link, Network, RpcResult, result_of, unexpected, unreachable};
 use super::pipeline;
+use super::remote::{Network, Remote, RpcResult, result_of, unexpected, unreachable};
 use super::snapshot::DISPUTED;
 use crate::rpc::{Request, Response};
 use crate::state_machine::{Kept, Snapshot, SnapshotData, pieces};
@@ -32,22 +32,22 @@ use crate::types::{RaftId, Types, Vote};
 type Appending<'s> = BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<AppendResult<Types>>>>>;
 
 impl RaftNetworkFactory<Types> for Network {
-    type Network = Link;
+    type Network = Remote;
 
-    async fn new_client(&mut self, target: RaftId, _node: &ManagerKind) -> Link {
-        self.link(target, Lane::Log)
+    async fn new_client(&mut self, target: RaftId, _node: &ManagerKind) -> Remote {
+        self.remote(target, Lane::Log)
     }
 
-    async fn new_heartbeat_client(&mut self, target: RaftId, _node: &ManagerKind) -> Link {
-        self.link(target, Lane::Heartbeat)
+    async fn new_heartbeat_client(&mut self, target: RaftId, _node: &ManagerKind) -> Remote {
+        self.remote(target, Lane::Heartbeat)
     }
 
-    async fn new_snapshot_client(&mut self, target: RaftId, _node: &ManagerKind) -> Link {
-        self.link(target, Lane::Bulk)
+    async fn new_snapshot_client(&mut self, target: RaftId, _node: &ManagerKind) -> Remote {
+        self.remote(target, Lane::Bulk)
     }
 }
 
-impl RaftNetworkV2<Types> for Link {
+impl RaftNetworkV2<Types> for Remote {
     type SnapshotData = SnapshotData;
 
     async fn append_entries(
@@ -149,8 +149,8 @@ mod tests {
 
     const HEARTBEAT: Duration = Duration::from_millis(300);
 
-    async fn append(link: &mut Link, request: AppendEntriesRequest<Types>) {
-        let opening = link.stream_append(stream::iter([request]), RPCOption::new(HEARTBEAT));
+    async fn append(remote: &mut Remote, request: AppendEntriesRequest<Types>) {
+        let opening = remote.stream_append(stream::iter([request]), RPCOption::new(HEARTBEAT));
         let outcomes: Vec<_> = opening.await.unwrap().collect().await;
         assert!(matches!(outcomes[..], [Ok(Ok(_))]), "{outcomes:?}");
     }
@@ -204,13 +204,13 @@ mod tests {
     async fn a_new_leader_sends_old_records_only_to_a_follower_that_lacks_them() {
         for (length, sent) in [(3, &[1][..]), (2, &[1, 4])] {
             let follower = Arc::new(Holder(length, Mutex::default()));
-            let mut link = network(follower.clone()).link(RaftId(NodeId(2)), Lane::Log);
+            let mut remote = network(follower.clone()).remote(RaftId(NodeId(2)), Lane::Log);
             let request = request(3, &[1, 1, 2, 3]);
-            let log = &mut link.network.log;
+            let log = &mut remote.network.log;
             log.append(request.entries.clone(), IOFlushed::noop())
                 .await
                 .unwrap();
-            append(&mut link, request).await;
+            append(&mut remote, request).await;
             assert_eq!(*follower.1.lock().unwrap(), sent);
         }
     }
@@ -233,12 +233,12 @@ mod tests {
                 reported: Arc::new(AtomicU64::new(reported_ms)),
                 ..network(follower.clone())
             };
-            let links = [
+            let remotes = [
                 network.new_client(to, &kind).await,
                 network.new_heartbeat_client(to, &kind).await,
             ];
-            for mut link in links {
-                append(&mut link, request(3, &[])).await;
+            for mut remote in remotes {
+                append(&mut remote, request(3, &[])).await;
             }
             let limits = follower.0.lock().unwrap().clone();
             assert_eq!(

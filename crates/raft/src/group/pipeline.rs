@@ -18,9 +18,9 @@ use openraft::LogIdOptionExt;
 use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use tokio::time::{Instant, sleep_until};
 
-use super::link::{Link, RpcResult, last_of, result_of, unreachable};
 use super::pace::Pace;
 use super::probes;
+use super::remote::{Remote, RpcResult, last_of, result_of, unreachable};
 use super::transfer::Transfer;
 use crate::bugs::CopyBug;
 use crate::rpc::AppendEntriesResponse;
@@ -39,16 +39,16 @@ type Outcome = RpcResult<AppendResult<Types>>;
 
 /// Sends the requests, and returns their outcomes in order. The stream ends after a failure.
 pub(super) async fn open<'a>(
-    link: &'a Link,
+    remote: &'a Remote,
     mut requests: impl Stream<Item = Append> + Unpin + 'a,
 ) -> RpcResult<impl Stream<Item = Outcome> + 'a> {
     let (mut outcome, mut pipeline) = (None, None);
     if let Some(first) = requests.next().await {
-        let (response, last) = (begin(link, &first).await?, last_of(&first));
+        let (response, last) = (begin(remote, &first).await?, last_of(&first));
         pipeline = response.is_success().then(|| Pipeline {
-            link,
+            remote,
             requests: Some(requests),
-            transfer: Transfer::new(link, link.network.append_timeout()),
+            transfer: Transfer::new(remote, remote.network.append_timeout()),
             sent: VecDeque::new(),
             vote: first.vote,
             held_until: Instant::now(),
@@ -67,38 +67,38 @@ pub(super) async fn open<'a>(
 }
 
 /// Sends the first request. Records travel only if the follower needs them and can use them.
-async fn begin(link: &Link, request: &Append) -> RpcResult<AppendEntriesResponse<Types>> {
-    check_kept(link, first_of(request))?;
+async fn begin(remote: &Remote, request: &Append) -> RpcResult<AppendEntriesResponse<Types>> {
+    check_kept(remote, first_of(request))?;
     if let Some(shorter) = probes::without_old_records(request) {
-        match ask(link, &shorter).await? {
+        match ask(remote, &shorter).await? {
             AppendEntriesResponse::Conflict => {}
             response => return Ok(response),
         }
     }
-    ask(link, request).await
+    ask(remote, request).await
 }
 
-async fn ask(link: &Link, request: &Append) -> RpcResult<AppendEntriesResponse<Types>> {
-    let patience = link.network.append_timeout();
+async fn ask(remote: &Remote, request: &Append) -> RpcResult<AppendEntriesResponse<Types>> {
+    let patience = remote.network.append_timeout();
     let indexes = request.prev_log_id.next_index()..last_of(request).next_index();
-    if link.network.log.exceeds(indexes, BATCH_BYTES) {
+    if remote.network.log.exceeds(indexes, BATCH_BYTES) {
         let empty = Append {
             entries: Vec::new(),
             ..*request
         };
-        let response = link.append(&empty, patience).await?;
+        let response = remote.append(&empty, patience).await?;
         if !response.is_success() {
             return Ok(response);
         }
     }
-    let call = link.encode(request, false).await?;
-    let mut transfer = Transfer::new(link, patience);
+    let call = remote.encode(request, false).await?;
+    let mut transfer = Transfer::new(remote, patience);
     transfer.push(call);
     loop {
         if let Some(response) = transfer.advance().await? {
-            return link.handle_appended(request.vote, last_of(request), response);
+            return remote.handle_appended(request.vote, last_of(request), response);
         }
-        check_kept(link, first_of(request))?;
+        check_kept(remote, first_of(request))?;
     }
 }
 
@@ -107,8 +107,8 @@ fn first_of(request: &Append) -> Option<u64> {
 }
 
 /// Fails if `compaction` waits to purge the record `first`.
-fn check_kept(link: &Link, first: Option<u64>) -> RpcResult<()> {
-    let first_sent = link.network.peers.first_sent.load(Ordering::Relaxed);
+fn check_kept(remote: &Remote, first: Option<u64>) -> RpcResult<()> {
+    let first_sent = remote.network.peers.first_sent.load(Ordering::Relaxed);
     match first {
         Some(first) if first < first_sent => {
             Err(unreachable("the leader needs the space of these records"))
@@ -119,7 +119,7 @@ fn check_kept(link: &Link, first: Option<u64>) -> RpcResult<()> {
 
 /// A stream whose first request has succeeded.
 struct Pipeline<'a, S> {
-    link: &'a Link,
+    remote: &'a Remote,
     /// `None` after the last request.
     requests: Option<S>,
     transfer: Transfer<'a>,
@@ -141,13 +141,13 @@ struct Sent {
 impl<S: Stream<Item = Append> + Unpin> Pipeline<'_, S> {
     /// Sends requests until there is an outcome for openraft.
     async fn next(&mut self) -> RpcResult<Option<AppendResult<Types>>> {
-        let log = &self.link.network.log;
+        let log = &self.remote.network.log;
         if log.position().1 > self.last {
             // Let openraft count the previous outcome, so that the next batch carries the commit.
             tokio::task::yield_now().await;
         }
         while self.requests.is_some() || !self.sent.is_empty() {
-            check_kept(self.link, self.sent.front().and_then(|sent| sent.first))?;
+            check_kept(self.remote, self.sent.front().and_then(|sent| sent.first))?;
             let changed = log.changed();
             let held_until = match log.position().1 > self.last {
                 true => self.held_until,
@@ -162,7 +162,7 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<'_, S> {
                     if let Some(response) = response?
                         && let Some(sent) = self.sent.pop_front()
                     {
-                        let response = self.link.handle_appended(self.vote, sent.last, response)?;
+                        let response = self.remote.handle_appended(self.vote, sent.last, response)?;
                         return self.outcome(&sent, response).map(Some);
                     }
                 }
@@ -183,7 +183,7 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<'_, S> {
         if self.requests.is_none() || !self.transfer.has_room() {
             return false;
         }
-        let log = &self.link.network.log;
+        let log = &self.remote.network.log;
         let batches = self.sent.iter().filter(|sent| sent.first.is_some()).count();
         let has_records = log.position().1 > self.last;
         match self.transfer.window() {
@@ -201,8 +201,8 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<'_, S> {
 
     async fn send(&mut self, request: &Append) -> RpcResult<()> {
         let (first, last) = (first_of(request), last_of(request));
-        check_kept(self.link, first)?;
-        let call = self.link.encode(request, !self.sent.is_empty()).await?;
+        check_kept(self.remote, first)?;
+        let call = self.remote.encode(request, !self.sent.is_empty()).await?;
         self.transfer.push(call);
         self.sent.push_back(Sent { first, last });
         if first.is_some() {

@@ -14,8 +14,8 @@ use openraft::network::RPCOption;
 use openraft::raft::SnapshotResponse;
 use tokio::time::{Instant, sleep};
 
-use super::link::{Link, RpcResult, refusal, unexpected, unreachable};
 use super::parts::IDLE_MAX;
+use super::remote::{Remote, RpcResult, refusal, unexpected, unreachable};
 use super::transfer::Transfer;
 use crate::bugs::CopyBug;
 use crate::rpc::{INSTALLING, NOT_SAVED, REQUEST_BYTES, Request, Response, SnapshotPart};
@@ -34,7 +34,7 @@ const NOT_SAVED_PAUSE: Duration = Duration::from_secs(5);
 
 pub(super) const DISPUTED: &str = "the state of this manager is disputed";
 
-impl Link {
+impl Remote {
     /// Sends a snapshot. After an error, openraft begins again with a newer one.
     pub(super) async fn send_snapshot(
         &self,

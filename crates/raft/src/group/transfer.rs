@@ -17,7 +17,7 @@ use openraft::base::BoxFuture;
 use tokio::time::{Instant, timeout_at};
 
 use super::fragments::Cutter;
-use super::link::{Link, RpcResult, unreachable};
+use super::remote::{Remote, RpcResult, unreachable};
 use super::window::Window;
 use crate::bugs::CopyBug;
 use crate::rpc::AppendEntriesResponse;
@@ -37,7 +37,7 @@ type Arrival = (Result<Vec<u8>, Unreached>, Duration);
 
 /// The calls that are on their way to one manager.
 pub(super) struct Transfer<'a> {
-    link: &'a Link,
+    remote: &'a Remote,
     /// The longest time from one response to the next.
     patience: Duration,
     progressed: Instant,
@@ -62,9 +62,9 @@ struct Flight {
 }
 
 impl<'a> Transfer<'a> {
-    pub(super) fn new(link: &'a Link, patience: Duration) -> Self {
+    pub(super) fn new(remote: &'a Remote, patience: Duration) -> Self {
         Self {
-            link,
+            remote,
             patience,
             progressed: Instant::now(),
             unsent: None,
@@ -88,7 +88,7 @@ impl<'a> Transfer<'a> {
 
     /// `None` for an older manager.
     pub(super) fn window(&self) -> Option<Window> {
-        self.link.network.peers.window(self.link.to)
+        self.remote.network.peers.window(self.remote.to)
     }
 
     /// Whether [`Self::push`] may be called.
@@ -105,10 +105,10 @@ impl<'a> Transfer<'a> {
     /// window, a large record and all behind it would miss the next sync.
     fn overtaking(&self) -> usize {
         let is_slow = || {
-            self.link
+            self.remote
                 .network
                 .peers
-                .syncing(self.link.to)
+                .syncing(self.remote.to)
                 .is_some_and(|at| at.elapsed() < SYNCING_MAX)
         };
         Some(self.answered.load(Ordering::Relaxed))
@@ -126,7 +126,7 @@ impl<'a> Transfer<'a> {
         if call.len() <= self.fragment_bytes() {
             return self.launch(call, true);
         }
-        let number = self.link.network.sendings.fetch_add(1, Ordering::Relaxed);
+        let number = self.remote.network.sendings.fetch_add(1, Ordering::Relaxed);
         self.unsent = Some(Cutter::new(number, call));
     }
 
@@ -137,7 +137,10 @@ impl<'a> Transfer<'a> {
             && let Some(cutter) = self.unsent.take()
         {
             let (fragment, rest) = cutter.cut(self.fragment_bytes());
-            self.launch(fragment.encoded(self.link.network.cluster), rest.is_none());
+            self.launch(
+                fragment.encoded(self.remote.network.cluster),
+                rest.is_none(),
+            );
             self.unsent = rest;
             if self.has_room() {
                 // The next call need not wait for a response.
@@ -147,7 +150,7 @@ impl<'a> Transfer<'a> {
         let Some(patience) = self.flights.front().map(|it| it.patience) else {
             return std::future::pending().await;
         };
-        let (peers, to) = (&self.link.network.peers, self.link.to);
+        let (peers, to) = (&self.remote.network.peers, self.remote.to);
         let arrival = loop {
             let (end, overtaking) = (self.progressed + patience, self.overtaking());
             let next = poll_fn(|cx| match self.arrivals.poll_next_unpin(cx) {
@@ -181,7 +184,7 @@ impl<'a> Transfer<'a> {
         self.progressed = Instant::now();
         self.bytes -= flight.bytes;
         self.answered.fetch_sub(flight.bytes, Ordering::Relaxed);
-        let reply = self.link.hear(&bytes);
+        let reply = self.remote.hear(&bytes);
         if let Some(held_us) = reply.held_us {
             let delay = took.saturating_sub(Duration::from_micros(held_us));
             peers.update_window(to, |it| {
@@ -220,7 +223,7 @@ impl<'a> Transfer<'a> {
         });
         // The transport must not give up while the requests ahead of this one make progress.
         let limit = self.flights.iter().map(|it| it.patience).sum::<Duration>() + SYNCING_MAX;
-        let Link { network, to, lane } = self.link;
+        let Remote { network, to, lane } = self.remote;
         let calling = network.transport.call(*to, *lane, request, limit);
         let answered = self.answered.clone();
         let arrival = async move {

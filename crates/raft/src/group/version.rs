@@ -92,8 +92,8 @@ impl Group {
     /// raises the version. So they are asked, and the first such command itself raises it.
     async fn lacking_entries(&self) -> Option<NodeId> {
         let lacks = async |id| {
-            let link = self.network.link(RaftId(id), Lane::Bulk);
-            let answered = link.probe().await.is_ok();
+            let remote = self.network.remote(RaftId(id), Lane::Bulk);
+            let answered = remote.probe().await.is_ok();
             let newest = self.network.peers.newest(id);
             let is_old = newest.is_some_and(|it| it < ClusterVersion::ENTRIES);
             // In the middle of an upgrade from version 1, a silent manager may well run it.

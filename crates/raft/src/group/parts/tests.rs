@@ -13,7 +13,7 @@ use openraft::network::{RPCOption, RaftNetworkFactory};
 use openraft::raft::SnapshotResponse;
 use tokio::sync::watch;
 
-use super::super::link::Network;
+use super::super::remote::Network;
 use super::super::transfer::SYNCING_MAX;
 use super::super::{Lane, ResponseFuture, Transport, Unreached};
 use super::*;
@@ -140,11 +140,11 @@ async fn send(to: &Arc<Follower>, bytes: &[u8]) -> Result<(), RPCError<Types>> {
         log: crate::store::in_memory().log,
     };
     let kind = ManagerKind { ephemeral: false };
-    let link = network.new_snapshot_client(RaftId(BO), &kind).await;
+    let remote = network.new_snapshot_client(RaftId(BO), &kind).await;
     let pieces: Vec<Vec<u8>> = bytes.chunks(300_000).map(<[u8]>::to_vec).collect();
     let pieces = Box::new(pieces.into_iter());
     let option = RPCOption::new(PART_MAX);
-    let sent = link.send_snapshot(
+    let sent = remote.send_snapshot(
         vote(),
         SnapshotMeta::default(),
         ClusterVersion::FIRST,

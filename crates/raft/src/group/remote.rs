@@ -1,4 +1,4 @@
-//! Link: single requests to one other manager, and what their responses tell about it.
+//! Remote: single requests to one other manager, and what their responses tell about it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -51,16 +51,16 @@ pub(super) struct Network {
     pub(super) log: LogStore,
 }
 
-/// The connection to one manager.
-pub(super) struct Link {
+/// Another manager, as this one calls it on one lane.
+pub(super) struct Remote {
     pub(super) network: Network,
     pub(super) to: NodeId,
     pub(super) lane: Lane,
 }
 
 impl Network {
-    pub(super) fn link(&self, to: RaftId, lane: Lane) -> Link {
-        Link {
+    pub(super) fn remote(&self, to: RaftId, lane: Lane) -> Remote {
+        Remote {
             network: self.clone(),
             to: to.0,
             lane,
@@ -87,7 +87,7 @@ impl Network {
     }
 }
 
-impl Link {
+impl Remote {
     pub(super) async fn ask(
         &self,
         call: &Request,

@@ -1,4 +1,4 @@
-//! Link: sends one packet to every node on the network, by multicast or broadcast.
+//! LAN: sends one packet to every node on the network, by multicast or broadcast.
 //!
 //! There are two sockets. The receiving socket is bound to the address of the multicast group, or
 //! to the broadcast address. All nodes of a host share this address, and the kernel gives each of
@@ -56,7 +56,7 @@ impl Kind {
         }
     }
 
-    /// Describes for the user where this kind of link sends its packets.
+    /// Describes for the user where this kind of provider sends its packets.
     pub(super) fn detail(self, here: HostIp, port: u16) -> String {
         let group = match (self, here.ip()) {
             (Self::Broadcast, _) => "everybody on this network".into(),
@@ -69,7 +69,7 @@ impl Kind {
 
 /// Sends and receives multicast or broadcast packets on one interface.
 #[derive(Debug)]
-pub(super) struct Link {
+pub(super) struct Lan {
     kind: Kind,
     here: HostIp,
     port: u16,
@@ -88,11 +88,11 @@ struct Sockets {
     to: SocketAddr,
 }
 
-impl Link {
+impl Lan {
     /// Opens the sockets on the interface that has this address. If that fails, the
     /// error is reported, and the node tries again later.
     pub(super) fn open(kind: Kind, here: HostIp, port: u16, line: Line) -> Self {
-        let mut link = Self {
+        let mut lan = Self {
             kind,
             here,
             port,
@@ -100,8 +100,8 @@ impl Link {
             reopen: (!here.ip().is_loopback()).then(|| Box::pin(sleep(REOPEN_INTERVAL))),
             line,
         };
-        link.reopen();
-        link
+        lan.reopen();
+        lan
     }
 
     fn reopen(&mut self) {
@@ -131,7 +131,7 @@ impl Link {
     }
 }
 
-impl Provider for Link {
+impl Provider for Lan {
     fn announce(&mut self, beacon: &[u8]) {
         let Some(sockets) = &self.sockets else {
             return;
@@ -264,15 +264,15 @@ mod tests {
 
     const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-    fn link(at: IpAddr, kind: Kind) -> (Link, Board) {
+    fn lan(at: IpAddr, kind: Kind) -> (Lan, Board) {
         let board = Board::default();
         let line = board.add(kind.name(), String::new());
-        (Link::open(kind, at.into(), 17_796, line), board)
+        (Lan::open(kind, at.into(), 17_796, line), board)
     }
 
-    async fn next(link: &mut Link) -> Option<usize> {
+    async fn next(lan: &mut Lan) -> Option<usize> {
         let mut buffer = udp::receive_buffer();
-        let find = std::future::poll_fn(|context| link.poll_find(context, &mut buffer));
+        let find = std::future::poll_fn(|context| lan.poll_find(context, &mut buffer));
         match tokio::time::timeout(Duration::from_secs(600), find).await {
             Ok(Find::Beacon { length, .. }) => Some(length),
             _ => None,
@@ -281,8 +281,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_group_joined_anew_every_minute_is_still_heard() {
-        let ((mut ann, _), (mut bo, _)) =
-            (link(HERE, Kind::Multicast), link(HERE, Kind::Multicast));
+        let ((mut ann, _), (mut bo, _)) = (lan(HERE, Kind::Multicast), lan(HERE, Kind::Multicast));
         assert!(bo.reopen.is_none(), "loopback has no switch");
         bo.reopen = Some(Box::pin(sleep(REOPEN_INTERVAL)));
 
@@ -301,8 +300,8 @@ mod tests {
             (HERE, Kind::Broadcast, "no broadcast address"),
             (gone, Kind::Broadcast, "192.0.2.1"),
         ] {
-            let (mut link, board) = link(interface, kind);
-            link.announce(b"nobody hears this");
+            let (mut lan, board) = lan(interface, kind);
+            lan.announce(b"nobody hears this");
             let error = board.read().remove(0).error.unwrap();
             assert!(error.contains(why), "{error}");
         }
