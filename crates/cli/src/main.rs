@@ -17,6 +17,7 @@ mod bar;
 #[cfg(feature = "measure")]
 mod bench;
 mod bug_report;
+mod command_guard;
 mod completion;
 mod context;
 mod descendants;
@@ -27,7 +28,6 @@ mod exec;
 mod failure;
 mod free_files;
 mod glob;
-mod guard;
 mod handler;
 mod host_node;
 mod local;

@@ -4,8 +4,8 @@
 //! is lost when the lease expires. When the lock is [ending](Lock::ending), the command gets
 //! SIGTERM. Just before the lease expires, the command gets SIGKILL. So the command exits before
 //! another process gets the lock. If the lock is revoked or deleted, it gets both at once. The
-//! [guard](crate::guard) sends these signals, and kills the command by itself if this process no
-//! longer runs.
+//! [guard](crate::command_guard) sends these signals, and kills the command by itself if this
+//! process no longer runs.
 
 use std::env;
 use std::ffi::OsString;
@@ -17,16 +17,16 @@ use dui_client::Lock;
 use tokio::time::sleep;
 
 use crate::ask::Heritage;
+use crate::command_guard::CommandGuard;
 use crate::exec::{GRACE, LOCK};
 use crate::failure::Failure;
-use crate::guard::Guard;
 use crate::signals::Signals;
 
 /// A divisor of the lock's TTL. The command gets SIGKILL when the lock's remaining time falls to
 /// TTL / `KILL`.
 const KILL: u32 = 20;
-/// A divisor of the lock's TTL. A helper process (module `guard`) kills the command when the lock's
-/// remaining time falls to TTL / `GUARD`.
+/// A divisor of the lock's TTL. The [`CommandGuard`] kills the command when the lock's remaining
+/// time falls to TTL / `GUARD`.
 const GUARD: u32 = 40;
 
 /// A user's command that runs under a lock, and its time limits.
@@ -84,8 +84,8 @@ impl Task<'_> {
         if lock.certain_for() <= lock.ttl() / KILL {
             return Ok(End::Lost);
         }
-        let guard =
-            Guard::start(self.command, self.heritage, lock, lock.ttl() / GUARD).map_err(failed)?;
+        let guard = CommandGuard::start(self.command, self.heritage, lock, lock.ttl() / GUARD)
+            .map_err(failed)?;
         let passing = signals.pass_on(guard.id());
         tokio::select! {
             biased;
@@ -96,7 +96,7 @@ impl Task<'_> {
 
     async fn watch(
         self,
-        mut guard: Guard<'_>,
+        mut guard: CommandGuard<'_>,
         lock: &Lock,
         signals: &mut Signals,
     ) -> Result<End, Failure> {

@@ -8,7 +8,7 @@ mod call;
 mod condition;
 pub(crate) mod convert;
 pub(crate) mod elections;
-mod guard;
+mod fence;
 pub(crate) mod history;
 pub(crate) mod holdings;
 pub(crate) mod keys;
@@ -46,7 +46,7 @@ use crate::exchange::target::{MaybeTarget, Target};
 
 use call::{Once, OnceHeader, transact};
 pub(crate) use call::{unread, unwritten};
-use guard::Guard;
+use fence::Fence;
 
 type Answer = Result<Response, Refusal>;
 
@@ -381,19 +381,19 @@ async fn write_one(
     headers: &HeaderMap,
     once: Once,
 ) -> Result<(u64, Outcome), Refusal> {
-    let guard = Guard::of(query.lock.as_deref(), query.token.as_deref())?;
+    let fence = Fence::of(query.lock.as_deref(), query.token.as_deref())?;
     let mut compare = condition::conditions(headers, key.as_str())?;
-    compare.extend(guard.as_ref().map(Guard::condition));
+    compare.extend(fence.as_ref().map(Fence::condition));
     let txn = TxnRequest {
         compare,
         success: vec![RequestOp {
             request: Some(operation),
         }],
-        failure: guard.iter().map(Guard::question).collect(),
+        failure: fence.iter().map(Fence::question).collect(),
     };
     let done = transact(&app.service(), txn, once).await?;
     if !done.succeeded {
-        let lost = guard.and_then(|guard| guard.refusal(done.results.first()));
+        let lost = fence.and_then(|fence| fence.refusal(done.results.first()));
         if let Some(lost) = lost {
             return Err(lost);
         }

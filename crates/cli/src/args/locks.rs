@@ -35,7 +35,7 @@ pub(crate) struct LockArgs {
     #[arg(long, hide = true, value_name = "N", requires = "parent")]
     pub(crate) files: Option<u64>,
     /// Runs this process as the guard, which kills the command of a lock at a deadline. The value
-    /// is the file descriptor of the pipe with the deadlines. See the module `guard`.
+    /// is the file descriptor of the pipe with the deadlines. See the module `command_guard`.
     #[arg(long, hide = true, value_name = "FD", requires = "command")]
     pub(crate) guard: Option<i32>,
 }

@@ -57,7 +57,7 @@ pub(crate) use forward::serve::serve;
 pub use keeper::Lease;
 pub use leases::{LeaseId, LeaseList, LeaseQuery, LeaseState, RENEWALS_MAX, Renewed};
 pub use lock::election::{Announced, Campaign, Elected};
-pub use lock::guard::Lock;
+pub use lock::held_lock::Lock;
 #[doc(hidden)]
 pub use lock::holding;
 pub use lock::queue::{Place, lock_key};

@@ -15,8 +15,8 @@ use super::slot;
 use crate::args::{ElectArgs, HoldArgs, LockArgs};
 use crate::ask::common::client::reach;
 use crate::ask::common::heritage::Heritage;
+use crate::command_guard;
 use crate::failure::Failure;
-use crate::guard;
 use crate::parent::become_command;
 use crate::screen::Screen;
 use crate::signals::{Children, Signals};
@@ -43,7 +43,7 @@ pub(crate) async fn lock(args: LockArgs) -> Result<u8, Failure> {
         return Err(become_command(parent, args.files, &hold.command));
     }
     if let Some(pipe) = args.guard {
-        return guard::stand(pipe, &hold.command).map_err(failed);
+        return command_guard::stand(pipe, &hold.command).map_err(failed);
     }
     check_command(&hold)?;
     let mut signals = signals(&hold)?;

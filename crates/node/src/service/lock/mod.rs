@@ -1,7 +1,7 @@
 //! Lock: locks and elections. Both are queues, in which the client that has waited longest is next.
 
 pub(super) mod election;
-pub(super) mod guard;
+pub(super) mod held_lock;
 pub mod holding;
 pub(super) mod order;
 pub(super) mod queue;

@@ -1,5 +1,5 @@
-//! Guard: the process between `dui lock` and its command. It ends everything that the command has
-//! started, even if `dui lock` is suspended (^Z) or killed.
+//! Command guard: the process between `dui lock` and its command. It ends everything that the
+//! command has started, even if `dui lock` is suspended (^Z) or killed.
 //!
 //! ```text
 //!   dui lock ──deadlines──▶ guard ──▶ command ──▶ its descendants
@@ -41,14 +41,14 @@ use crate::signals::PASSED;
 const EVERY: Duration = Duration::from_millis(500);
 
 /// The guard of a running command, as `dui lock` sees it. Dropping it kills the command.
-pub(crate) struct Guard<'a> {
+pub(crate) struct CommandGuard<'a> {
     child: Child,
     deadlines: Deadlines<'a>,
     /// The children from before the command, as in `tee log & exec dui lock`.
     strangers: Vec<Pid>,
 }
 
-impl<'a> Guard<'a> {
+impl<'a> CommandGuard<'a> {
     /// Starts a guard, which starts `command`. Each deadline is the earliest time at which the
     /// lock can be lost, minus `margin`.
     pub(crate) fn start(

@@ -1,4 +1,4 @@
-//! Guard: a lock or a leadership that a program holds.
+//! Held lock: a lock or a leadership that a program holds.
 
 use std::time::Duration;
 

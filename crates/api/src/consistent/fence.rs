@@ -1,4 +1,4 @@
-//! Guard: a condition that allows a write only while the client holds a lock.
+//! Fence: a condition that allows a write only while the client holds a lock.
 //!
 //! A client may be paused, and lose its lock during the pause. After that, the client's writes must
 //! fail.
@@ -15,12 +15,12 @@ use super::convert::range;
 use crate::exchange::refusal::{Refusal, short};
 
 /// The lock that the client must hold for its write to succeed.
-pub(super) struct Guard<'a> {
+pub(super) struct Fence<'a> {
     key: &'a str,
     token: i64,
 }
 
-impl<'a> Guard<'a> {
+impl<'a> Fence<'a> {
     /// Reads the parameters `lock` and `token`.
     pub(super) fn of(lock: Option<&'a str>, token: Option<&str>) -> Result<Option<Self>, Refusal> {
         match (lock, token.map(|token| token.parse().unwrap_or(0))) {
@@ -76,16 +76,16 @@ mod tests {
 
     #[test]
     fn a_lock_is_named_with_its_token_or_not_at_all() {
-        assert!(Guard::of(None, None).unwrap().is_none());
-        let guard = Guard::of(Some("a/2a"), Some("7")).unwrap().unwrap();
-        assert_eq!((guard.key, guard.token), ("a/2a", 7));
+        assert!(Fence::of(None, None).unwrap().is_none());
+        let fence = Fence::of(Some("a/2a"), Some("7")).unwrap().unwrap();
+        assert_eq!((fence.key, fence.token), ("a/2a", 7));
         for (lock, token) in [
             (Some("a/2a"), None),
             (None, Some("7")),
             (Some("a/2a"), Some("x")),
             (Some(""), Some("7")),
         ] {
-            let refusal = Guard::of(lock, token).err().unwrap();
+            let refusal = Fence::of(lock, token).err().unwrap();
             assert!(refusal.problem().is(Code::BadParameter), "{lock:?}");
         }
     }
