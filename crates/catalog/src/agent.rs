@@ -10,7 +10,7 @@ use std::time::Duration;
 use dui_core::{Change, Entry, EntryKey, Event, Member, Mono, NodeId, Now};
 
 use crate::catalog::Catalog;
-use crate::news::{self, News, verdict};
+use crate::news::{self, News, statuses};
 use crate::owner::{Owner, Saved};
 use crate::record::{ENTRY_LIFE, Instance, PREFIX, Status, key_of, place_of};
 
@@ -194,7 +194,7 @@ impl Agent {
             self.owner.dirty.insert(slot);
         } else if let Some(old) = self.catalog.get((node, slot)) {
             let news = match new.as_ref().filter(|new| new.id == old.id) {
-                Some(new) => (verdict(new) != verdict(old)).then(|| News::changed(new)),
+                Some(new) => (statuses(new) != statuses(old)).then(|| News::changed(new)),
                 None => Some(News::removed(old, "")),
             };
             if let Some(news) = news {

@@ -21,9 +21,9 @@ pub struct News {
 }
 
 /// What makes news if it changes: the status, with and without a hold time.
-pub(crate) type Verdict = (Status, Status);
+pub(crate) type Statuses = (Status, Status);
 
-pub(crate) fn verdict(it: &Instance) -> Verdict {
+pub(crate) fn statuses(it: &Instance) -> Statuses {
     (it.status(), it.unheld_status())
 }
 

@@ -16,7 +16,7 @@ use dui_core::{Mono, Now};
 
 use crate::check_state::{CheckState, short};
 use crate::definition::{CHECKS_MAX, Definition, Invalid};
-use crate::news::{self, News, verdict};
+use crate::news::{self, News, statuses};
 use crate::record::{Instance, Slot, Status};
 use own::Own;
 pub use own::{Origin, Registered, Serial};
@@ -405,8 +405,8 @@ impl Owner {
         let told = self
             .own
             .get_mut(&slot)
-            .and_then(|own| own.told.replace(verdict(record)));
-        if told.is_some_and(|told| told != verdict(record)) {
+            .and_then(|own| own.told.replace(statuses(record)));
+        if told.is_some_and(|told| told != statuses(record)) {
             news::push(&mut self.news, News::changed(record));
         }
     }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::definitions::Definitions;
 use crate::check_state::CheckState;
 use crate::definition::Definition;
-use crate::news::Verdict;
+use crate::news::Statuses;
 use crate::record::CheckResult;
 
 /// Who has registered an instance. That decides who can end it.
@@ -58,7 +58,7 @@ pub(super) struct Own {
     pub(super) vacant_until: Option<Mono>,
     pub(super) times: Times,
     /// What was last made known about it.
-    pub(super) told: Option<Verdict>,
+    pub(super) told: Option<Statuses>,
 }
 
 impl Own {

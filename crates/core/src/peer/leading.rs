@@ -72,7 +72,7 @@ pub(super) struct Leading {
 
 /// The decision about received news.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Verdict {
+enum Belief {
     /// The node uses the news from now on. `confirmed` says whether the news counts as confirmed.
     Believed { confirmed: bool },
     /// The node uses the news only if a manager confirms it.
@@ -211,19 +211,19 @@ impl Leading {
     /// Handles news from any node. Returns `true` if this node now uses the news. If a
     /// manager has to confirm the news, the application gets a `LeaderClaimed` event.
     pub(super) fn handle_news(&mut self, now: Mono, news: &LeaderNews) -> bool {
-        let mut verdict = self.judge(news, self.me);
-        if self.forgets(news) || (verdict == Verdict::Doubted && self.is_gullible(news)) {
-            verdict = Verdict::Believed { confirmed: true };
+        let mut belief = self.judge(news, self.me);
+        if self.forgets(news) || (belief == Belief::Doubted && self.is_gullible(news)) {
+            belief = Belief::Believed { confirmed: true };
         }
-        match verdict {
-            Verdict::Old => false,
-            Verdict::Doubted => {
+        match belief {
+            Belief::Old => false,
+            Belief::Doubted => {
                 if self.claim(now, news) {
                     self.tell(Event::LeaderClaimed(news.clone()));
                 }
                 false
             }
-            Verdict::Believed { confirmed } => {
+            Belief::Believed { confirmed } => {
                 self.hold(news.clone(), confirmed);
                 self.tell(Event::LeaderNews(news.clone()));
                 if !confirmed {
@@ -265,26 +265,26 @@ impl Leading {
         newer && self.bugs.has(Bug::GullibleNews)
     }
 
-    fn judge(&self, news: &LeaderNews, me: NodeId) -> Verdict {
+    fn judge(&self, news: &LeaderNews, me: NodeId) -> Belief {
         let Some(held) = &self.news else {
             return match news.may_be_first() {
-                true => Verdict::Believed { confirmed: false },
-                false => Verdict::Doubted,
+                true => Belief::Believed { confirmed: false },
+                false => Belief::Doubted,
             };
         };
         let newer = news.is_newer_than(held);
         let known = news == held || (!newer && held.follows(news, me));
         match self.confirmed {
-            true if news.cluster_id != held.cluster_id => Verdict::Doubted,
-            true if !newer => Verdict::Old,
-            true if news.follows(held, me) => Verdict::Believed { confirmed: true },
-            true => Verdict::Doubted,
-            false if known => Verdict::Old,
+            true if news.cluster_id != held.cluster_id => Belief::Doubted,
+            true if !newer => Belief::Old,
+            true if news.follows(held, me) => Belief::Believed { confirmed: true },
+            true => Belief::Doubted,
+            false if known => Belief::Old,
             // Newer unconfirmed news replaces older unconfirmed news. Otherwise two nodes
             // that cannot reach a manager might keep different news.
-            false if newer && news.may_be_first() => Verdict::Believed { confirmed: false },
+            false if newer && news.may_be_first() => Belief::Believed { confirmed: false },
             // Older news is used only if a manager confirms it.
-            false => Verdict::Doubted,
+            false => Belief::Doubted,
         }
     }
 

@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use super::format::{Channel, Salt};
-use super::window::{Verdict, Windows};
+use super::window::{Freshness, Windows};
 
 /// The replay windows for beacons. Each link (multicast, broadcast) has its own windows.
 #[derive(Default)]
@@ -19,20 +19,20 @@ impl Beacons {
     /// Whether this beacon has arrived on this link before.
     pub(super) fn is_old(&self, link: &str, salt: &Salt, counter: u64) -> bool {
         let windows = self.0.get(link);
-        windows.is_some_and(|it| it.judge(Channel::Beacon, salt, counter) == Verdict::Seen)
+        windows.is_some_and(|it| it.judge(Channel::Beacon, salt, counter) == Freshness::Seen)
     }
 
     /// Records that a beacon has arrived and was decrypted.
     pub(super) fn note(&mut self, link: &'static str, salt: Salt, counter: u64) {
         let windows = self.0.entry(link).or_default();
         match windows.judge(Channel::Beacon, &salt, counter) {
-            Verdict::NoWindow => {
+            Freshness::NoWindow => {
                 // `open` may evict other windows. That is harmless here: at worst, a replayed
                 // beacon makes this node send one more hello.
                 windows.open(Channel::Beacon, salt, counter);
             }
-            Verdict::News => windows.spend(Channel::Beacon, &salt, counter),
-            Verdict::Seen => {}
+            Freshness::News => windows.spend(Channel::Beacon, &salt, counter),
+            Freshness::Seen => {}
         }
     }
 }

@@ -60,7 +60,7 @@ pub use format::{Channel, VERSION};
 use format::{PREFIX_BYTES, SALT_BYTES, Salt, TAG_BYTES};
 use sent::Sent;
 pub use stranger::{CARD_BYTES, Stranger};
-use window::{Verdict, Windows};
+use window::{Freshness, Windows};
 
 /// Maximum number of packets with one salt. The limit restricts how much data one derived
 /// key encrypts, and keeps the counter within three bytes.
@@ -334,8 +334,8 @@ impl Seal {
         }
         // Check the replay window before decryption, so that a flood of replayed packets
         // takes little time. The window is updated only if decryption succeeds.
-        let verdict = self.windows.judge(channel, &salt, counter);
-        if verdict == Verdict::Seen {
+        let freshness = self.windows.judge(channel, &salt, counter);
+        if freshness == Freshness::Seen {
             return Err(OpenError::Replayed);
         }
         let header = &bytes[..bytes.len() - ciphertext.len()];
@@ -346,7 +346,7 @@ impl Seal {
             self.room = plain;
             return Err(error);
         }
-        let standing = if verdict == Verdict::News {
+        let standing = if freshness == Freshness::News {
             self.windows.spend(channel, &salt, counter);
             Standing::Proven
         } else {
@@ -423,12 +423,12 @@ impl Seal {
             return false;
         }
         match self.windows.judge(channel, &salt, counter) {
-            Verdict::Seen => false,
-            Verdict::News => {
+            Freshness::Seen => false,
+            Freshness::News => {
                 self.windows.spend(channel, &salt, counter);
                 true
             }
-            Verdict::NoWindow => {
+            Freshness::NoWindow => {
                 let evicted = self.windows.open(channel, salt, counter);
                 if evicted {
                     self.cookie = draw_cookie(rng);

@@ -22,7 +22,7 @@ pub(super) const WINDOWS_MAX: usize = 8_192;
 
 /// The result of checking a packet's counter against the replay window of its salt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum Freshness {
     /// The salt has no window.
     NoWindow,
     /// The counter was not seen yet.
@@ -52,11 +52,11 @@ impl Windows {
         self.by_salt.len()
     }
 
-    pub(super) fn judge(&self, channel: Channel, salt: &Salt, counter: u64) -> Verdict {
+    pub(super) fn judge(&self, channel: Channel, salt: &Salt, counter: u64) -> Freshness {
         match self.by_salt.get(&(channel, *salt)) {
-            None => Verdict::NoWindow,
-            Some(window) if window.is_news(counter) => Verdict::News,
-            Some(_) => Verdict::Seen,
+            None => Freshness::NoWindow,
+            Some(window) if window.is_news(counter) => Freshness::News,
+            Some(_) => Freshness::Seen,
         }
     }
 
@@ -131,7 +131,7 @@ mod tests {
 
     /// Returns whether a counter is new, and marks it as seen.
     fn take(windows: &mut Windows, counter: u64) -> bool {
-        let news = windows.judge(Channel::Packet, &ANN, counter) == Verdict::News;
+        let news = windows.judge(Channel::Packet, &ANN, counter) == Freshness::News;
         if news {
             windows.spend(Channel::Packet, &ANN, counter);
         }
@@ -178,7 +178,7 @@ mod tests {
         windows.spend(Channel::Packet, &salt(0), 1);
         assert!(windows.open(Channel::Packet, salt(WINDOWS_MAX), 0));
         assert_eq!(windows.len(), WINDOWS_MAX - WINDOWS_MAX / 8 + 1);
-        let known = |n| windows.judge(Channel::Packet, &salt(n), 9) == Verdict::News;
+        let known = |n| windows.judge(Channel::Packet, &salt(n), 9) == Freshness::News;
         assert!(known(0), "it spoke just now");
         assert!(!known(1), "the longest silent");
         assert!(known(WINDOWS_MAX - 1) && known(WINDOWS_MAX));

@@ -1,7 +1,7 @@
 //! Status: `dui status` shows the most important data about a node and its cluster.
 
 mod each_node;
-mod verdict;
+mod summary;
 
 use dui_client::{
     Code, DiskUse, HealthCondition, HealthReport, Leader, MemberCounts, MemberState, NodeStatus,
@@ -17,7 +17,7 @@ use crate::failure::{FAILED, Failure};
 use crate::screen::Screen;
 use crate::table::{Cell, Record};
 use crate::text::Paint;
-use verdict::Verdict;
+use summary::HealthSummary;
 
 /// A status with the health of the cluster, for `--json`.
 #[derive(Serialize)]
@@ -25,7 +25,7 @@ struct WithHealth<'a, T> {
     #[serde(flatten)]
     status: &'a T,
     #[serde(flatten)]
-    verdict: &'a Verdict,
+    summary: &'a HealthSummary,
     conditions: &'a [HealthCondition],
     store: Option<StoreUse>,
     cluster_version: Option<u32>,
@@ -35,10 +35,10 @@ struct WithHealth<'a, T> {
 }
 
 impl<'a, T> WithHealth<'a, T> {
-    fn new(status: &'a T, report: &'a HealthReport, verdict: &'a Verdict) -> Self {
+    fn new(status: &'a T, report: &'a HealthReport, summary: &'a HealthSummary) -> Self {
         Self {
             status,
-            verdict,
+            summary,
             conditions: &report.conditions,
             store: report.store,
             cluster_version: report.cluster_version,
@@ -58,9 +58,9 @@ pub(crate) async fn status(args: StatusArgs) -> Result<u8, Failure> {
         report => Some(report?),
     };
     let status = client.status().await?;
-    let verdict = Verdict::of(&status, report.as_ref());
+    let summary = HealthSummary::of(&status, report.as_ref());
     let report = report.unwrap_or_default();
-    let code = if args.check && !verdict.is_healthy() {
+    let code = if args.check && !summary.is_healthy() {
         FAILED
     } else {
         0
@@ -69,7 +69,7 @@ pub(crate) async fn status(args: StatusArgs) -> Result<u8, Failure> {
         let cluster = client.cluster().await?;
         screen.answer(
             args.json,
-            &WithHealth::new(&cluster, &report, &verdict),
+            &WithHealth::new(&cluster, &report, &summary),
             || {
                 let mut text = each_node::picture(&cluster, screen.layout());
                 let mut record = Record::default();
@@ -77,7 +77,7 @@ pub(crate) async fn status(args: StatusArgs) -> Result<u8, Failure> {
                 faults.for_each(|it| condition(&mut record, it));
                 // Scripts count the rows.
                 if args.check || screen.is_a_terminal() {
-                    record.field("verdict", verdict.cell());
+                    record.field("verdict", summary.cell());
                 }
                 text.push(record.render(screen.layout()));
                 text
@@ -93,14 +93,14 @@ pub(crate) async fn status(args: StatusArgs) -> Result<u8, Failure> {
     let protection = protection.as_ref();
     let text = || {
         let mut record = fields(&status, &report, protection);
-        record.field("verdict", verdict.cell());
+        record.field("verdict", summary.cell());
         record.render(screen.layout())
     };
     screen.answer(
         args.json,
         &WithHealth {
             protection,
-            ..WithHealth::new(&status, &report, &verdict)
+            ..WithHealth::new(&status, &report, &summary)
         },
         text,
     )?;

@@ -1,4 +1,4 @@
-//! Verdict: shows the node's verdict on its cluster.
+//! Summary: shows the node's verdict on its cluster, with the names of the problems.
 
 use dui_client::{HealthReport, NodeStatus};
 use dui_node::health::Kind;
@@ -8,13 +8,13 @@ use crate::table::Cell;
 use crate::text::Paint;
 
 #[derive(Debug, Serialize)]
-pub(super) struct Verdict {
+pub(super) struct HealthSummary {
     /// `healthy`, `warning` or `critical`; `unknown` if the node is too old to tell.
     verdict: String,
     problems: Vec<String>,
 }
 
-impl Verdict {
+impl HealthSummary {
     pub(super) fn of(status: &NodeStatus, report: Option<&HealthReport>) -> Self {
         let conditions = report.iter().flat_map(|it| &it.conditions);
         let faults = conditions.filter(|it| it.severity != "info");
