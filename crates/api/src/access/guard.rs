@@ -84,10 +84,10 @@ pub(crate) struct Checked {
     router: Router,
     request: Request,
     /// The guard's decision, or `None` if the port has no guard.
-    verdict: Option<Verdict>,
+    verdict: Option<AccessCheck>,
 }
 
-struct Verdict {
+struct AccessCheck {
     app: App,
     began: Instant,
     call: Option<Call>,
@@ -134,7 +134,7 @@ impl Routes {
             let (began, call) = (Instant::now(), Call::of(&request));
             let priority = priority_of(priorities, call, &request);
             let stage = decide(&app, call.as_ref(), priority, &mut request);
-            Verdict {
+            AccessCheck {
                 app,
                 began,
                 call,
@@ -168,7 +168,7 @@ impl Checked {
             mut request,
             verdict,
         } = self;
-        let Some(Verdict {
+        let Some(AccessCheck {
             app,
             began,
             call,

@@ -39,10 +39,10 @@ pub(crate) enum Remembered {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Users(Arc<Mutex<HashMap<Credential, Verdict>>>);
+pub(crate) struct Users(Arc<Mutex<HashMap<Credential, CachedUser>>>);
 
 #[derive(Debug)]
-struct Verdict {
+struct CachedUser {
     user: Arc<User>,
     at: Instant,
     is_renewed: bool,
@@ -102,7 +102,7 @@ impl Users {
         if all.len() >= IDLE_MAX && !all.contains_key(&credential) {
             all.retain(|_, verdict| verdict.at.elapsed() <= VERDICT_MAX);
         }
-        let verdict = Verdict {
+        let verdict = CachedUser {
             user: user.clone(),
             at,
             is_renewed: false,
@@ -111,7 +111,7 @@ impl Users {
         Ok(user)
     }
 
-    fn all(&self) -> MutexGuard<'_, HashMap<Credential, Verdict>> {
+    fn all(&self) -> MutexGuard<'_, HashMap<Credential, CachedUser>> {
         lock(&self.0)
     }
 }
