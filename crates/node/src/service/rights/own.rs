@@ -20,7 +20,7 @@ pub(in crate::service) struct Demand {
 }
 
 #[derive(Clone, Message)]
-pub(in crate::service) struct Verdict {
+pub(in crate::service) struct RightsAnswer {
     #[prost(string, optional, tag = "1")]
     name: Option<String>,
     #[prost(bytes = "vec", tag = "2")]
@@ -49,7 +49,7 @@ impl Service {
             command: command.into(),
         };
         match self.call(demand).await {
-            Ok(Verdict {
+            Ok(RightsAnswer {
                 name,
                 rights,
                 is_user,
@@ -83,7 +83,7 @@ impl Service {
 }
 
 impl Call for Demand {
-    type Output = Verdict;
+    type Output = RightsAnswer;
 
     fn plan(&self) -> Plan {
         Plan::new(Method::Rights, Needs::Copy, Effect::Reads)
@@ -97,9 +97,9 @@ impl Call for Demand {
         self.level() == Level::None
     }
 
-    async fn run(self, service: &Service) -> Result<Verdict, Error> {
+    async fn run(self, service: &Service) -> Result<RightsAnswer, Error> {
         let granted = service.require_here(self.level(), &self.command)?;
-        Ok(Verdict {
+        Ok(RightsAnswer {
             name: granted.name.as_deref().map(str::to_owned),
             rights: granted.rights.encode(),
             is_user: granted.is_user,
