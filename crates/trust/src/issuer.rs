@@ -48,7 +48,7 @@ pub struct Pending<'a> {
 }
 
 /// What a roster says about a visit: the standing of the host after it.
-pub type Verdict = Result<Option<Standing>, Refused>;
+pub type RosterAnswer = Result<Option<Standing>, Refused>;
 
 /// Why a host gets no credentials.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -191,7 +191,7 @@ impl Pending<'_> {
 
     pub fn confirmed(
         self,
-        verdict: Verdict,
+        verdict: RosterAnswer,
         mut token_list: TokenList,
         wall_ms: u64,
     ) -> Result<Credentials, Refusal> {
@@ -213,7 +213,7 @@ impl Pending<'_> {
     pub fn unconfirmed(
         self,
         why: String,
-        of_copy: impl FnOnce(&Edit) -> Verdict,
+        of_copy: impl FnOnce(&Edit) -> RosterAnswer,
         step: u64,
         wall_ms: u64,
     ) -> Result<Credentials, Refusal> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use axum::extract::{FromRequest, Request, State};
 use dui_client::{Code, Problem};
 use dui_node::service::roster::{Answer, Wish};
-use dui_trust::issuer::{self, Issuer, Verdict};
+use dui_trust::issuer::{self, Issuer, RosterAnswer};
 use dui_trust::messages::{Credentials, JoinRequest};
 use prost::Message;
 
@@ -97,7 +97,7 @@ impl App {
     }
 }
 
-fn verdict(answer: Answer) -> Verdict {
+fn verdict(answer: Answer) -> RosterAnswer {
     answer.refused.map_or(Ok(answer.standing), Err)
 }
 
