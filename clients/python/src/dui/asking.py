@@ -12,6 +12,8 @@ from .waiting import Runtime
 
 T = TypeVar("T")
 
+TIMEOUT_S = 5.0
+"""The longest wait for an answer, if a client has no other `timeout`."""
 # Longest wait for a request that the leader carries out. The node itself limits this time,
 # and answers with the result.
 OPERATE_S_MAX = 20.0
@@ -19,6 +21,7 @@ OPERATE_S_MAX = 20.0
 # client waits for this much longer, because of the network.
 MARGIN_S = 4.0
 NO_HEADERS: Mapping[str, str] = {}
+OCTETS = {"content-type": "application/octet-stream"}
 
 
 class Asking:
