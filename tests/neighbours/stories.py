@@ -4,6 +4,7 @@ python3 -m tests.neighbours.stories [TEST…]
 """
 
 import concurrent.futures
+import itertools
 import json
 import pathlib
 import shutil
@@ -13,7 +14,12 @@ from tests.harness import busy, faults, lab, net, story
 from tests.harness.access import Access
 from tests.harness.scales import memory_mib
 from tests.neighbours import neighbours
-from tests.neighbours.scene import PATIENCE_S, Quiet, Scene
+from tests.neighbours.costly import message
+from tests.neighbours.scene import PATIENCE_S, WORKER, Quiet, Scene
+from tests.neighbours.urgent import Urgent
+
+# Of a lock with the default ttl.
+THIRD_OF_TTL_S = 10 / 3
 
 
 class Neighbours(unittest.TestCase):
@@ -60,7 +66,7 @@ class Neighbours(unittest.TestCase):
             self.assertEqual([it.wait(PATIENCE_S) for it in streams], [0, 0], log.read_text())
         self.assertRegex(scene.logged(event="request_slow", principal="quiet")["operation"], "Grant|Put|Renew")
 
-    def test_renewals_pass_their_own_clients_uploads_on_a_thin_link(self):
+    def test_urgent_requests_pass_their_own_clients_uploads_on_a_thin_link(self):
         scene = Scene(self.stage)
         for method, request in [
             ("user/add", {"name": "root", "password": "secret"}),
@@ -71,8 +77,7 @@ class Neighbours(unittest.TestCase):
             scene.call(scene.at_leader, f"auth/{method}", request)
         login = scene.call(scene.at_leader, "auth/authenticate", {"name": "root", "password": "secret"})
         user = Access(scene.access.ca, login["token"])
-        session = scene.json(user, "PUT", "/v1/session/create", '{"TTL": "1h"}')["ID"]
-        renewals = [f"/v1/leases/{scene.json(user, 'POST', '/v1/leases?ttl=1h')['id']}", f"/v1/session/renew/{session}"]
+        urgent = Urgent(self, user, scene.at_worker)
         net.sh("ip", "link", "set", "lo", "mtu", "1500")
         peer_port = scene.ports[scene.leader()] + 1
         for words in [
@@ -84,13 +89,67 @@ class Neighbours(unittest.TestCase):
             net.sh("tc", *words.split())
         large = busy.Request("PUT", "/v1/consistent/large", b"v" * 300_000)
         flood = busy.flood(self.stage, user, [scene.at_worker], large, 30)
+        # An upload lasts until its timeout, so the link is full from the first answer on.
+        urgent.check(lambda: flood.report()["answers"], THIRD_OF_TTL_S)
+        flood.end()
+        net.sh("tc", "qdisc", "del", "dev", "lo", "root")
+        urgent.check_ended()
 
-        def has_lasted():
-            for renewal in renewals:
-                scene.json(user, "PUT", renewal)
-            return sum(flood.report()["answers"].values()) >= 60
+    def test_urgent_requests_pass_their_own_clients_flood_and_each_of_its_limits(self):
+        scene = Scene(self.stage, "--quota-bytes", "16MiB")
+        ports = itertools.count(WORKER + 100, 100)
 
-        net.wait_for("two rounds of uploads have ended", has_lasted, PATIENCE_S)
+        def prepared(*flags):
+            scene.worker(port := next(ports), *flags)
+            return Urgent(self, scene.access, f"127.0.0.1:{port}")
+
+        def held_lock(urgent):
+            name = f"held/{urgent.place}"
+            urgent.etcd("lock/lock", name=busy.encoded(name), lease=int(urgent.lease(), 16))
+            return name
+
+        with self.subTest("its turns at the leader"):
+            scene.fill(20_000)
+            urgent = Urgent(self, scene.access, scene.at_worker)
+            flood = busy.flood(self.stage, scene.access, [scene.at_worker], busy.COMPARING, 200)
+            urgent.check(lambda: max(scene.metric("dui_writes_waiting")) > 100, THIRD_OF_TTL_S)
+            flood.end()
+            urgent.check_ended()
+
+        with self.subTest("its rate"):
+            urgent = prepared("--requests-per-second", 20)
+            urgent.check(lambda: any(urgent.send("GET", "/v1/self")[0] == 429 for _ in range(50)), THIRD_OF_TTL_S)
+            urgent.check_ended()
+
+        with self.subTest("its memory"):
+            urgent = prepared("--request-memory", "1MiB")
+            waiting = message(f1=held_lock(urgent), f2=int(urgent.lease(), 16))
+
+            def is_full():
+                for _ in range(20):
+                    urgent.grpc("/v3lockpb.Lock/Lock", waiting, "hold")
+                return "already use" in urgent.grpc("/etcdserverpb.KV/Put", message(f1="app/more"))
+
+            urgent.check(is_full, THIRD_OF_TTL_S)
+
+        with self.subTest("the open requests of the gateway"):
+            urgent = prepared("--max-concurrent-streams", 1)
+            waiting = json.dumps({"name": busy.encoded(held_lock(urgent)), "lease": int(urgent.lease(), 16)})
+            busy.flood(self.stage, scene.access, [urgent.place], busy.Request("POST", "/v3/lock/lock", waiting.encode()), 1)
+            queue = f"/v1/locks/held%2F{urgent.place}"
+            net.wait_for("a request waits for the lock", lambda: urgent.made("GET", queue)["waiting"], PATIENCE_S)
+            self.assertRaises(TimeoutError, urgent.send, "POST", "/v3/lease/leases", "{}", 1)
+            urgent.check(seconds_max=THIRD_OF_TTL_S)
+
+        for limit, flags in ("--quota is", ["--quota", "100KiB"]), ("kept for other clients", []):
+            with self.subTest(limit):
+                access = scene.token(f"greedy{len(flags)}", "app/", "--service", "app", *flags)
+                urgent, keys = Urgent(self, access, scene.at_worker, is_admin=False), itertools.count()
+                for size in 1_000_000, 50_000, 2_000, 1:
+                    puts = (urgent.send("PUT", f"/v1/consistent/app/{len(flags)}-{it}", b"v" * size) for it in keys)
+                    self.assertIn(limit, next(text for status, text in puts if status >= 300).decode())
+                urgent.check(seconds_max=THIRD_OF_TTL_S)
+                urgent.check_ended()
 
     def test_no_token_passes_its_quota_or_fills_the_store(self):
         scene = Scene(self.stage, "--quota-bytes", "4MiB")

@@ -16,6 +16,7 @@ from tests.harness import crowd, lab, net, nodes, story
 from tests.harness.access import OPEN
 from tests.harness.scales import memory_mib
 from tests.neighbours.scene import Scene
+from tests.neighbours.urgent import Urgent
 
 PATIENCE_S = 120
 READERS = 100
@@ -167,8 +168,7 @@ class ClientPort(Limits):
     def test_a_client_at_its_limit_of_connections_keeps_its_locks(self):
         with self.few_files(256):
             scene = Scene(self.stage)
-        access = scene.token("app", "app/", "--service", "app")
-        self.renews_when_full(access, scene.at_worker, scene.at_leader, "connection limit for one client")
+        self.renews_when_full(scene.access, scene.at_worker, scene.at_leader, "connection limit for one client")
 
     def test_so_does_a_client_without_a_token_that_fills_the_port(self):
         manager = self.manager()
@@ -190,10 +190,7 @@ class ClientPort(Limits):
         lock = ["lock", "app/lock", "--ttl=6s", "--addr", access.url(place), "--", "sleep", 600]
         holder = self.stage.spawn(access.command(self.stage.binary, *lock), log)
         net.wait_for("the lock is held", lambda: made("GET", "/v1/locks")["locks"], PATIENCE_S)
-        lease = made("POST", "/v1/leases?ttl=1h")["id"]
-        session = made("PUT", "/v1/session/create", '{"TTL": "1h"}')["ID"]
-        instance = made("POST", "/v1/services", '{"name": "app", "id": "app", "port": 80, "checks": [{"ttl": "1h"}]}')
-        check = instance["checks"][-1]["id"]
+        urgent = Urgent(self, access, place, is_admin=access is not OPEN)
 
         def is_full():
             connection = self.enterContext(contextlib.closing(nodes.connection_to(place, PATIENCE_S, access.tls)))
@@ -203,17 +200,7 @@ class ClientPort(Limits):
             connection.request("GET", "/v1/elections/app%2Fvote?after=0&wait=60s", headers=access.headers)
             return False
 
-        for renewal in [
-            ("PUT", f"/v1/leases/{lease}"),
-            ("PUT", f"/v1/session/renew/{session}"),
-            ("POST", "/v1/instances/app/heartbeat"),
-            *(("PUT", f"/v1/agent/check/{word}/{check}") for word in ("pass", "warn", "fail")),
-            ("PUT", f"/v1/agent/check/update/{check}", '{"Status": "passing"}'),
-            ("POST", "/v3/lease/keepalive", json.dumps({"ID": int(lease, 16)})),
-        ]:
-            self.assertTrue(any(is_full() for _ in range(500)), "the node refuses other requests")
-            with self.subTest(renewal):
-                made(*renewal)
+        urgent.check(lambda: any(is_full() for _ in range(500)))
         unrenewed = "/v1/leases/" + made("POST", "/v1/leases?ttl=8s", at=elsewhere)["id"]
         net.wait_for("a lease without renewals expires",
                      lambda: is_full() and ask("GET", unrenewed, at=elsewhere)[0] == 404, PATIENCE_S)
