@@ -26,11 +26,32 @@ const BANNED: &[(&str, &str)] = &[
     ("std::env", "configuration comes in as `Config`"),
 ];
 
+/// Code that waits by the timers of tokio can still run in virtual time, if it avoids these.
+const BANNED_ON_RUNTIME: &[(&str, &str)] = &[
+    ("std::time::Instant", "ask the `Shell`"),
+    ("tokio::spawn", "ask the `Shell`"),
+    ("spawn_blocking", "nothing here has threads"),
+];
+
 /// Checks one source file of a pure crate (a crate that must not use clocks or I/O).
 pub fn check(path: &str, source: &str) -> Vec<Complaint> {
+    check_for(path, source, BANNED.iter())
+}
+
+/// The same for a crate that a simulator runs on tokio.
+pub fn check_on_runtime(path: &str, source: &str) -> Vec<Complaint> {
+    let banned = BANNED.iter().filter(|it| !["tokio", "Instant"].contains(&it.0));
+    check_for(path, source, banned.chain(BANNED_ON_RUNTIME))
+}
+
+fn check_for<'a>(
+    path: &str,
+    source: &str,
+    banned: impl Iterator<Item = &'a (&'a str, &'a str)>,
+) -> Vec<Complaint> {
     let code = split(source).code;
     let mut complaints = Vec::new();
-    for (word, instead) in BANNED {
+    for (word, instead) in banned {
         for line in lines_with(&code, word) {
             complaints.push(format!(
                 "{path}:{line}: `{word}` must not be here: {instead}"
@@ -53,6 +74,13 @@ mod tests {
                 "{word} was not found"
             );
         }
+    }
+
+    #[test]
+    fn code_on_the_runtime_may_wait_but_neither_spawn_nor_read_the_systems_clocks() {
+        let count = |code| check_on_runtime("x.rs", code).len();
+        assert_eq!(count("use tokio::time::{Instant, sleep};"), 0);
+        assert_eq!(count("tokio::spawn(f(SystemTime::now(), std::time::Instant::now()))"), 3);
     }
 
     #[test]

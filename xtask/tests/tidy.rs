@@ -17,6 +17,8 @@ const PURE: &[&str] = &[
 /// Crates that must be pure, but whose tests are exempt. One of these tests reads a clock
 /// to print its own duration.
 const PURE_BUT_TESTS: &[&str] = &["crates/managers/src/", "crates/trust/src/"];
+/// It runs on tokio, also in virtual time.
+const LEADER: &str = "crates/leader/src/";
 /// The main file of the `dui-sim` command. It is allowed to read a clock, because it prints how
 /// long a run took.
 const SIM_PROGRAM: &str = "crates/sim/src/main.rs";
@@ -64,6 +66,8 @@ fn pure_crates_touch_no_clock_socket_thread_randomness_or_hash_order() {
             Vec::new()
         } else if within(PURE) {
             purity::check(&file.path, &file.text)
+        } else if within(&[LEADER]) {
+            purity::check_on_runtime(&file.path, &file.text)
         } else if within(PURE_BUT_TESTS) && !tests.contain(&file.path) {
             purity::check(&file.path, &rust::shipped(&file.text))
         } else {

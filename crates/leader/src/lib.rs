@@ -1,4 +1,21 @@
-//! Leader: what the leader of the managers does for the consistent entries.
+//! Leader: who waits at the leader of the managers, and when a lease ends.
+//!
+//! ```text
+//!   write ───▶ write_queue: a turn, by cost ─▶ rights ─▶ space ─┐
+//!   renew ───▶ renewal_queue: a turn, a batch every 20 ms ──────┼─▶ + agreed time ─▶ Raft log
+//!   upkeep ──▶ policy: expiry, compaction, the quota ───────────┘     (lease_clock)
+//! ```
+//!
+//! A client that renews in time keeps its lease. Three safeguards see to that, and `dui-groups` shows
+//! that each one is needed:
+//!
+//! - A new leader *sets the clock back* by the time in which there was no leader.
+//! - A leader *pauses* the clock while it has no majority.
+//! - A lease is *spared* while its renewal is under way.
+//!
+//! The crate reads no clock of the system, and owns no thread. `lease_clock`, `policy` and `room` get
+//! the time as an argument. The rest asks its [`Shell`], and waits by the timers of the runtime. So a
+//! node and the simulator run the same code.
 //!
 //! This crate is a part of `dui`, and promises no interface of its own.
 
