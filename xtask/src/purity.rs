@@ -40,7 +40,9 @@ pub fn check(path: &str, source: &str) -> Vec<Complaint> {
 
 /// The same for a crate that a simulator runs on tokio.
 pub fn check_on_runtime(path: &str, source: &str) -> Vec<Complaint> {
-    let banned = BANNED.iter().filter(|it| !["tokio", "Instant"].contains(&it.0));
+    let banned = BANNED
+        .iter()
+        .filter(|it| !["tokio", "Instant"].contains(&it.0));
     check_for(path, source, banned.chain(BANNED_ON_RUNTIME))
 }
 
@@ -80,7 +82,10 @@ mod tests {
     fn code_on_the_runtime_may_wait_but_neither_spawn_nor_read_the_systems_clocks() {
         let count = |code| check_on_runtime("x.rs", code).len();
         assert_eq!(count("use tokio::time::{Instant, sleep};"), 0);
-        assert_eq!(count("tokio::spawn(f(SystemTime::now(), std::time::Instant::now()))"), 3);
+        assert_eq!(
+            count("tokio::spawn(f(SystemTime::now(), std::time::Instant::now()))"),
+            3
+        );
     }
 
     #[test]

@@ -180,7 +180,7 @@ fn a_snapshot_resumes_after_each_break_of_a_thin_link() {
         // Three times as much log as state, so that the first records are purged.
         for _ in 0..300 {
             put(leader.clone(), STATE_BYTES / 300).await;
-            let nothing = crate::faults::ballast(2 * STATE_BYTES / 300);
+            let nothing = crate::flood::ballast(2 * STATE_BYTES / 300);
             leader.write(nothing).await.expect("a commit");
         }
         sleep(5 * SECOND).await;
@@ -234,7 +234,7 @@ fn a_slow_follower_does_not_make_the_leader_keep_a_long_log() {
         world.trouble().slow.insert(follower(&world, &leader).id);
         let mut most = 0;
         for _ in 0..300 {
-            let nothing = crate::faults::ballast(MIB);
+            let nothing = crate::flood::ballast(MIB);
             leader.write(nothing).await.expect("a commit");
             most = most.max(leader.disk.used());
             sleep(20 * MS).await;
