@@ -53,21 +53,9 @@ impl Policy {
 
     pub(crate) fn next(&self, store: &Store, now_ms: u64, renewals: &RenewalQueue) -> Next {
         let keep = self.keep.as_ref();
-        match store.due(now_ms, keep) {
-            Some(Change::Expire(LeaseIds { ids })) => {
-                // Do not expire leases for which a renewal has arrived in time. With slow disks,
-                // such a renewal might not be in the log yet.
-                let ids = match Omission::Sparing.is_made() {
-                    true => ids,
-                    false => renewals.without_renewed(ids),
-                };
-                return match ids.is_empty() {
-                    true => Next::Wait(Some(now_ms + RENEWAL_MS)),
-                    false => Next::Propose(Change::Expire(LeaseIds { ids })),
-                };
-            }
-            Some(change) => return Next::Propose(change),
-            None => {}
+        let is_spared = |lease| renewals.spares(lease) && !Omission::Sparing.is_made();
+        if let Some(change) = store.due_sparing(now_ms, keep, is_spared) {
+            return Next::Propose(change);
         }
         let has_leases = store.leases().next().is_some();
         let time_ms = has_leases.then(|| store.now_ms().saturating_add(TIME_EVERY_MS));
@@ -77,7 +65,15 @@ impl Policy {
         // No change of the entries announces that a disk has more space.
         let is_lowered = store.quota_bytes() < self.admission.quota_bytes();
         let look_ms = (has_leases || is_lowered).then(|| now_ms + LOOK_EVERY_MS);
-        let next = [time_ms, look_ms, store.next_due_ms(keep)];
+        // What is overdue now is a spared lease.
+        let later = |due_ms| {
+            if due_ms > now_ms {
+                due_ms
+            } else {
+                now_ms + RENEWAL_MS
+            }
+        };
+        let next = [time_ms, look_ms, store.next_due_ms(keep).map(later)];
         Next::Wait(next.into_iter().flatten().min())
     }
 }
@@ -123,21 +119,23 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_that_a_client_waits_to_renew_does_not_end() {
+    fn a_lease_that_a_client_waits_to_renew_neither_ends_nor_holds_up_the_end_of_another() {
         let mut store = Store::default();
-        for id in [7, 8] {
+        // Together, they are more than one command expires.
+        let spared = Vec::from_iter(-2_000..0);
+        for id in spared.iter().copied().chain([8]) {
             let change = Some(Change::Grant(LeaseGrantRequest { ttl: 30, id }));
             store.apply(&Command { now_ms: 0, change }).unwrap();
         }
         let policy = Policy::new(2 * GIB, false, true);
         let renewals = RenewalQueue::new();
-        let _waits = renewals.add(None, vec![7]).now_or_never().unwrap();
+        let _waits = renewals.add(None, spared).now_or_never().unwrap();
         let expire = Change::Expire(LeaseIds { ids: vec![8] });
         let next = policy.next(&store, 30_000, &renewals);
         assert_eq!(next, Next::Propose(expire.clone()));
 
-        // Take the renewal out of the queue, as if the managers were writing it now. Lease 7 must
-        // still not expire.
+        // Take the renewal out of the queue, as if the managers were writing it now. Its leases
+        // must still not expire.
         let _batch = renewals.next();
         let change = Some(expire);
         store

@@ -1,4 +1,4 @@
-//! Renew: the way of a renewal into the log. It passes the queue of writes, or a lease could expire
+//! Renew: the way of a renewal into the log. It bypasses the queue of writes, or a lease could expire
 //! while large changes are being written.
 
 use std::sync::Arc;

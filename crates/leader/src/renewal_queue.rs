@@ -112,11 +112,9 @@ impl RenewalQueue {
             .then(|| Batch(std::mem::take(&mut waiting.calls)))
     }
 
-    /// Returns `leases` without those that clients are renewing now.
-    pub(crate) fn without_renewed(&self, mut leases: Vec<i64>) -> Vec<i64> {
-        let spared = lock(&self.spared);
-        leases.retain(|lease| !spared.contains_key(lease));
-        leases
+    /// Whether a client is renewing this lease now.
+    pub(crate) fn spares(&self, lease: i64) -> bool {
+        lock(&self.spared).contains_key(&lease)
     }
 }
 
@@ -181,9 +179,9 @@ mod tests {
         assert!(add(vec![1; OWN_MAX]).now_or_never().is_some());
         let mut waiting = add(vec![1, 2]);
         assert!((&mut waiting).now_or_never().is_none());
-        assert_eq!(queue.without_renewed(vec![1, 2, 3]), [3]);
+        assert_eq!([1, 2, 3].map(|it| queue.spares(it)), [true, true, false]);
         drop(waiting);
-        assert_eq!(queue.without_renewed(vec![1, 2, 3]), [2, 3]);
+        assert_eq!([1, 2, 3].map(|it| queue.spares(it)), [true, false, false]);
         drop(queue.next());
         assert!(lock(&queue.spared).is_empty() && add(vec![2]).now_or_never().is_some());
     }

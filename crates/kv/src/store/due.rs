@@ -54,7 +54,18 @@ impl Store {
     /// `keep` says how much history is kept. With `None`, the whole history is kept until a
     /// client compacts it.
     pub fn due(&self, now_ms: u64, keep: Option<&Keep>) -> Option<Change> {
-        let ids = self.ended(now_ms);
+        self.due_sparing(now_ms, keep, |_| false)
+    }
+
+    /// The same, but no lease expires for which `is_spared` holds.
+    #[doc(hidden)]
+    pub fn due_sparing(
+        &self,
+        now_ms: u64,
+        keep: Option<&Keep>,
+        is_spared: impl Fn(i64) -> bool,
+    ) -> Option<Change> {
+        let ids = self.ended(now_ms, is_spared);
         if !ids.is_empty() {
             return Some(Change::Expire(LeaseIds { ids }));
         }
@@ -88,11 +99,14 @@ impl Store {
         end.into_iter().chain(compaction).min()
     }
 
-    fn ended(&self, now_ms: u64) -> Vec<i64> {
-        let ended = self.leases.ends();
+    fn ended(&self, now_ms: u64, is_spared: impl Fn(i64) -> bool) -> Vec<i64> {
+        let ended = self
+            .leases
+            .ends()
+            .take_while(|(ends_ms, _)| *ends_ms <= now_ms);
         let mut keys = 0;
         let mut ids = Vec::new();
-        for (_, id) in ended.take_while(|(ends_ms, _)| *ends_ms <= now_ms) {
+        for (_, id) in ended.filter(|(_, id)| !is_spared(*id)) {
             keys += 1 + self.lease_keys(id).take(KEYS_MAX).count() + self.cost_of_session(id);
             if keys > KEYS_MAX && !ids.is_empty() {
                 break;
