@@ -79,7 +79,7 @@ pub struct App(
     Option<Arc<Identity>>,
     /// Whose limits apply to it.
     Option<Consumer>,
-    /// That of its request.
+    /// The priority of its request.
     Priority,
 );
 
@@ -173,13 +173,12 @@ impl App {
     }
 
     /// The same app for the handler of this client's request.
-    pub(crate) fn acting_for(
-        self,
-        client: Arc<Identity>,
-        limits: Option<Consumer>,
-        priority: Priority,
-    ) -> Self {
-        Self(self.0, Some(client), limits, priority)
+    pub(crate) fn acting_for(self, client: Arc<Identity>, limits: Option<Consumer>) -> Self {
+        Self(self.0, Some(client), limits, self.3)
+    }
+
+    pub(crate) fn with_priority(self, priority: Priority) -> Self {
+        Self(self.0, self.1, self.2, priority)
     }
 
     /// Runs long work on another thread, when it is this client's turn.

@@ -101,7 +101,9 @@ impl Handler<(), App> for Route {
             in_flight.limit_body((self.body_bytes_max)(app.handle().request_limits()));
         }
         let limits = in_flight.as_ref().and_then(InFlight::client);
-        let app = app.acting_for(identity(request.extensions()), limits, self.priority);
+        let app = app
+            .acting_for(identity(request.extensions()), limits)
+            .with_priority(self.priority);
         let response = match self.builders.zip(in_flight) {
             Some((builders, in_flight)) if request.method().is_safe() => {
                 let handler = move |request| handler(request, app.clone());

@@ -10,7 +10,6 @@ use dui_client::{
     Problem, Protection, Rollout, TokenList, parse_duration,
 };
 use dui_kv::roster::{self, Edit, Host, Target};
-use dui_node::Priority;
 use dui_node::service::Error;
 use dui_node::service::roster::{Answer, Wish};
 use dui_trust::certificate::{pem, tls_name};
@@ -390,9 +389,7 @@ impl App {
     /// Makes an invitation for the program that runs the node.
     #[doc(hidden)]
     pub async fn invite(&self, new: NewInvitation) -> Result<Invitation, String> {
-        let app = self
-            .clone()
-            .acting_for(Default::default(), None, Priority::Normal);
+        let app = self.clone().acting_for(Default::default(), None);
         invitation(&app, new)
             .await
             .map_err(|it| it.into_problem().detail)

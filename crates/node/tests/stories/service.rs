@@ -1,6 +1,6 @@
 //! Service: programs use entries, leases, watches, locks and elections on any node, without an API.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use dui_kv::{
@@ -9,10 +9,10 @@ use dui_kv::{
 };
 use dui_node::consistent::{Place, member_id};
 use dui_node::core::Role;
-use dui_node::service::{Error, RENEWALS_MAX, Service, Watch};
+use dui_node::service::{Campaign, Error, RENEWALS_MAX, Service, Watch};
 use dui_node::{Node, Options};
-use futures_util::StreamExt;
 use futures_util::future::{join_all, try_join_all};
+use futures_util::{FutureExt, StreamExt};
 use tokio::time::timeout;
 
 use crate::agreement::{agree, id, until};
@@ -327,6 +327,25 @@ async fn a_lock_outlives_its_time_to_live_but_not_its_leader() {
     let ((), read) = tokio::join!(soon(lock.lost()), worker.get("still"));
     assert!(matches!(read, Err(Error::NoLeader(_))), "{read:?}");
     assert_eq!(services[0].get("still").await, Err(Error::Stopped));
+}
+
+#[tokio::test]
+async fn a_program_resigns_and_revokes_ahead_of_its_own_writes() {
+    let (_nodes, services) = cluster(["ann"]).await;
+    let leader = &services[0];
+    let lease = leader.grant(LONG).await.unwrap().id;
+    let mut campaign = Campaign::default();
+    (campaign.name, campaign.lease) = ("vote".into(), lease);
+    let place = leader.campaign(campaign).await.unwrap().place.unwrap();
+    // Each write fills the leader's room. Nobody polls them again, so each keeps the turn that it gets.
+    let write = || leader.put("large", vec![7; 1 << 20]).boxed();
+    let mut writes = VecDeque::from([write(), write(), write(), write()]);
+    assert!(writes.iter_mut().all(|it| it.now_or_never().is_none()));
+    for mut urgent in [leader.resign(&place).boxed(), leader.revoke(lease).boxed()] {
+        assert!((&mut urgent).now_or_never().is_none());
+        writes.pop_front();
+        soon(urgent).await.unwrap();
+    }
 }
 
 #[tokio::test]

@@ -13,6 +13,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
+use dui_flow::priority::Priority;
 use dui_kv::{
     Body, Change, Compare, CompareResult, CompareTarget, DeleteRangeRequest, FilterType, Keys,
     LeaseGrantRequest, LeaseRevokeRequest, Level, Operand, Operation, PutRequest, RangeRequest,
@@ -75,7 +76,11 @@ impl Service {
 
     /// Removes a client from its queue, if it is still there. Returns the revision afterwards.
     pub async fn resign(&self, place: &Place) -> Result<i64, Error> {
-        Ok(self.txn(place.while_held(place.deletion())).await?.revision)
+        let urgent = self.clone().with_priority(Priority::Urgent);
+        Ok(urgent
+            .txn(place.while_held(place.deletion()))
+            .await?
+            .revision)
     }
 
     /// Refuses a caller that may not use the queue `name` at this level. Whoever waits also reads.
@@ -377,8 +382,8 @@ impl<'a> Leaving<'a> {
 impl Drop for Leaving<'_> {
     fn drop(&mut self) {
         if let Some(change) = self.by.take() {
-            // Another node may be the leader now. Others wait for this, so it skips its client's line.
-            let service = self.service.as_node().for_client(None);
+            // Another node may be the leader now. Others wait for this.
+            let service = self.service.as_node().with_priority(Priority::Urgent);
             self.service.state().runtime.spawn(async move {
                 // Ignore an error. If there is no leader, the client's key is deleted later, when
                 // its lease expires.
