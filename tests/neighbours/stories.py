@@ -7,7 +7,9 @@ import concurrent.futures
 import itertools
 import json
 import pathlib
+import re
 import shutil
+import subprocess
 import unittest
 
 from tests.harness import busy, faults, lab, net, story
@@ -89,9 +91,17 @@ class Neighbours(unittest.TestCase):
             net.sh("tc", *words.split())
         large = busy.Request("PUT", "/v1/consistent/large", b"v" * 300_000)
         flood = busy.flood(self.stage, user, [scene.at_worker], large, 30)
-        # An upload lasts until its timeout, so the link is full from the first answer on.
-        urgent.check(lambda: flood.report()["answers"], THIRD_OF_TTL_S)
+        # These share the link of the renewals.
+        unlock = json.dumps({"key": busy.encoded("k" * 4_000)}).encode()
+        unlocks = busy.flood(self.stage, scene.access, [scene.at_worker], busy.Request("POST", "/v3/lock/unlock", unlock), 200)
+
+        def is_full():
+            queues = subprocess.check_output(["tc", "-s", "qdisc", "show", "dev", "lo"], text=True)
+            return re.search(r"backlog [1-9]", queues) and flood.report()["answers"]
+
+        urgent.check(is_full, THIRD_OF_TTL_S)
         flood.end()
+        unlocks.end()
         net.sh("tc", "qdisc", "del", "dev", "lo", "root")
         urgent.check_ended()
 

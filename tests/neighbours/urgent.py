@@ -31,8 +31,8 @@ def rows(is_admin):
     routes = (lab.REPO / "crates/api/src/routes.rs").read_text()
     methods = (lab.REPO / "crates/etcd/src/methods.rs").read_text()
     found = [(method.upper(), path) for method, path in re.findall(rf'^ +(\w+) "(\S+)" {role} {RAISED} ', routes, re.M)]
-    for path, gateway in re.findall(rf'^ +"(/\S+)", "(\S+)", {role}, {RAISED},', methods, re.M):
-        found += [("GRPC", path), ("POST", f"/v3/{gateway}")]
+    for path, gateway in re.findall(rf'^ +"(/\S+)", "(\S*)", {role}, {RAISED},', methods, re.M):
+        found += [("GRPC", path)] + [("POST", f"/v3/{gateway}")] * bool(gateway)
     return [row for row in found if is_admin or "compact" not in row[1].lower()]
 
 
@@ -58,7 +58,7 @@ class Urgent:
         # Each path shows nothing after the requests.
         self.ended = []
         self.requests = {" ".join(row): self.request(*row) for row in rows(is_admin)}
-        case.assertGreaterEqual(len(self.requests), 46 if is_admin else 22)
+        case.assertEqual(len(self.requests), 48 if is_admin else 23, "sharing.md promises these")
 
     def check(self, is_at_limit=lambda: True, seconds_max=PATIENCE_S):
         """Sends each request once, after `is_at_limit` has held."""
@@ -70,7 +70,9 @@ class Urgent:
                     self.case.assertEqual(self.grpc(request.path, request.body), "OK")
                 else:
                     status, text = self.send(*request)
-                    self.case.assertTrue(status < 300 and b'"error"' not in text, (status, text))
+                    self.case.assertLess(status, 300, text)
+                    self.case.assertNotRegex(text, rb'"error"|"failed":\[{')
+                    self.case.assertTrue("keepalive" not in name or b'"TTL":"3600"' in text, text)
                 self.case.assertLess(time.monotonic() - began, seconds_max)
 
     def check_ended(self):

@@ -27,6 +27,7 @@ use crate::client_shares::{Consumer, Full, Shares};
 use crate::ledger::Ledger;
 use crate::memory_lane::{Claim, Lane};
 use crate::pass_turns::Passes;
+use crate::priority::Priority;
 
 /// The longest wait for a turn, for clients without a deadline of their own. A stalled transfer is
 /// ended sooner, so those who wait behind it are served.
@@ -124,12 +125,13 @@ impl Budget {
         self.account(self.0.bytes_max / 16 * 11, consumer)
     }
 
-    /// The same as [`Self::request`], but the account can use a further 1/32 of the budget. It is
-    /// for renewals and urgent requests, which must pass when the others have used up their part.
-    /// With 1/16, the share of one client would leave nothing for the writes of others.
+    /// The same as [`Self::request`], but each higher priority can use a further 1/64 of the
+    /// budget, and so passes when the lower ones have used up their part. With 1/32, the share of one
+    /// client would leave nothing for the writes of others.
     #[doc(hidden)]
-    pub fn urgent(&self, consumer: Option<Consumer>) -> Account {
-        self.account(self.0.bytes_max / 32 * 25, consumer)
+    pub fn request_with(&self, priority: Priority, consumer: Option<Consumer>) -> Account {
+        let further = self.0.bytes_max / 64 * priority as usize;
+        self.account(self.0.bytes_max / 4 * 3 + further, consumer)
     }
 
     /// Waits until `claim` has grown by `bytes`. `meanwhile` is the memory that the request needs

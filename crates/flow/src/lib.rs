@@ -8,7 +8,7 @@
 //! | 1 | port | connections, in all and of one host | `descriptors`, `connections` | an idle one closes, else refused | served on the spare connections |
 //! | 2 | client's connections | those of one token or user | `connections` | refused | counts as another client |
 //! | 3 | rate | requests a second of one client | `access/rates` in `dui-api` | refused | a rate of its own |
-//! | 4 | open requests | their memory; streams and the gateway's requests | `budget`, `client_shares` | refused; the gateway waits | 1/32 more; no limit at the gateway |
+//! | 4 | open requests | their memory; streams and the gateway's requests | `budget`, `client_shares` | refused; the gateway waits | a little more; no limit at the gateway |
 //! | 5 | body | large bodies in memory, and their slowest speed | `memory_lane`, `pace` | waits | is small |
 //! | 6 | peer port | the links of workers at the leader | `peer_port` | refused | a node with leases comes first |
 //! | 7 | link | bytes on their way to the leader | `turns`, in `forward` of `dui-node` | waits | a link or a line of its own |

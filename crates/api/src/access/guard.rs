@@ -312,8 +312,7 @@ fn admit(
     let connection = request.extensions().get::<Connection>();
     let kind = match reads(call, request) {
         true => Kind::Read,
-        false if priority != Priority::Normal => Kind::Urgent,
-        false => Kind::Write,
+        false => Kind::Write(priority),
     };
     check_limits(app, consumer.as_ref(), connection, priority).inspect_err(count)?;
     let has_principal = client.is_some();
@@ -323,7 +322,12 @@ fn admit(
         // Unauthenticated requests have a separate memory budget. Pass `None` for `connection`,
         // because the HTTP/2 code already limits how many of these requests are open on a
         // connection.
-        false => InFlight::new(app.tokenless(), consumer, None, Kind::Write)?,
+        false => InFlight::new(
+            app.tokenless(),
+            consumer,
+            None,
+            Kind::Write(Priority::Normal),
+        )?,
     };
     let identity = Shown::of(call, request).identity(&app.policy(), client.as_ref());
     let identity = Arc::new(identity.at(peer(request)));
@@ -373,9 +377,9 @@ fn check_limits(
         let place = &connection.place;
         let has_place = match priority {
             Priority::Normal => place.belongs_to(name),
-            // These count as another client, since no token has a colon. But the client's later
+            // Each counts as another client, since no token has a colon. But the client's later
             // requests on this connection may find no other place.
-            _ => place.is_of(name) || place.belongs_to(&format!("urgent:{name}").into()),
+            _ => place.is_of(name) || place.belongs_to(&format!("{priority:?}:{name}").into()),
         };
         if !has_place {
             let detail = format!(

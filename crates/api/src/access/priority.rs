@@ -1,4 +1,5 @@
-//! Priority: finds that of a route before the router runs, because the limits of a client come first.
+//! Priority: looks up the priority of a request in the table of routes. The router runs only after
+//! the limits of the client are checked, so it cannot tell.
 
 use axum::extract::Request;
 use dui_node::Priority;

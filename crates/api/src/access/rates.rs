@@ -17,7 +17,7 @@ use dui_node::{Consumer, Priority};
 
 /// The most timestamps: those of 10,000 clients. When this number is reached, those in the past are
 /// removed.
-const CLIENTS_MAX: usize = 30_000;
+const TIMESTAMPS_MAX: usize = 30_000;
 /// A program that ends releases at once what it has taken one by one.
 const URGENT_MARGIN: Duration = Duration::from_secs(60);
 
@@ -54,11 +54,11 @@ impl Rates {
             }
             return fits;
         }
-        if paid_until.len() >= CLIENTS_MAX {
+        if paid_until.len() >= TIMESTAMPS_MAX {
             paid_until.retain(|_, until| *until > now);
         }
         // If the table is still full, the request of this client is allowed and not counted.
-        if paid_until.len() < CLIENTS_MAX {
+        if paid_until.len() < TIMESTAMPS_MAX {
             paid_until.insert(key, now + self.part);
         }
         true
@@ -111,13 +111,13 @@ mod tests {
     #[test]
     fn clients_that_are_silent_are_forgotten() {
         let (rates, start) = (rates(1), Instant::now());
-        for number in 0..CLIENTS_MAX + 10 {
+        for number in 0..TIMESTAMPS_MAX + 10 {
             assert!(rates.admit(&client(number), Priority::Normal, start));
         }
-        assert_eq!(rates.paid_until.lock().unwrap().len(), CLIENTS_MAX);
+        assert_eq!(rates.paid_until.lock().unwrap().len(), TIMESTAMPS_MAX);
         assert!(!rates.admit(&client(0), Priority::Normal, start));
         let later = start + Duration::from_secs(2);
-        assert!(rates.admit(&client(CLIENTS_MAX), Priority::Normal, later));
+        assert!(rates.admit(&client(TIMESTAMPS_MAX), Priority::Normal, later));
         assert_eq!(rates.paid_until.lock().unwrap().len(), 1);
     }
 }

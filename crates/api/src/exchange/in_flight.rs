@@ -24,7 +24,7 @@ use axum::response::{IntoResponse, Response};
 use dui_client::Code;
 use dui_etcd::Claimed;
 use dui_node::service::Service;
-use dui_node::{Account, Budget, BudgetFull, Claim, Consumer};
+use dui_node::{Account, Budget, BudgetFull, Claim, Consumer, Priority};
 use hyper::body::{Frame, SizeHint};
 use tokio::time::timeout;
 
@@ -65,9 +65,7 @@ pub(crate) const BODY_BYTES_MAX: usize = 2 << 20;
 pub(crate) enum Kind {
     /// It changes nothing.
     Read,
-    Write,
-    /// Its [priority](dui_node::Priority) is above normal.
-    Urgent,
+    Write(Priority),
 }
 
 /// The memory that one request takes from the budget. The memory is released when the last clone of
@@ -110,8 +108,7 @@ impl InFlight {
             budget: budget.clone(),
             account: match kind {
                 Kind::Read => budget.yielding(client),
-                Kind::Write => budget.request(client),
-                Kind::Urgent => budget.urgent(client),
+                Kind::Write(priority) => budget.request_with(priority, client),
             },
             large_body: OnceLock::new(),
             large_answer: OnceLock::new(),

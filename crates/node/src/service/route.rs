@@ -364,15 +364,27 @@ impl Service {
             // The box keeps the deep futures of Raft out of the types of all callers.
             None => call.clone().run(self).boxed().await,
             Some(Path::Link(link)) => {
-                let mut channel = link.open(method, &self.credentials(), is_impatient);
+                let (credentials, request) = (self.credentials(), call.encoded());
+                let _own = match (self.priority, effect) {
+                    (Priority::Urgent, Effect::Idempotent | Effect::Writes) => {
+                        let (own, bytes) = (
+                            &self.state().urgent_bytes,
+                            credentials.len() + request.len(),
+                        );
+                        Box::pin(own.take(Some(&self.caller()), bytes)).await
+                    }
+                    _ => None,
+                };
+                let mut channel = link.open(method, &credentials, is_impatient);
                 (channel.client, channel.priority) = (self.client.clone(), self.priority);
-                channel.request(&call.encoded()).await.map_err(|error| {
+                channel.request(&request).await.map_err(|error| {
                     match error.is_interruption() {
                         // The leader cannot have executed a request whose end it lacks.
                         true => Error::NotLeader,
                         false => error,
                     }
                 })?;
+                drop(request);
                 is_arriving.store(channel.announced().await? > WINDOW_BYTES, Relaxed);
                 C::Output::receive(channel).await
             }

@@ -3,7 +3,9 @@
 use std::fmt;
 use std::sync::{Arc, Mutex};
 
+use dui_flow::allowance::Allowance;
 use dui_flow::client_shares::Shares;
+use dui_flow::priority::URGENT_LINK_BYTES_MAX;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, watch};
 
@@ -36,6 +38,7 @@ pub(crate) struct State {
     pub(super) gatherings: Gatherings,
     pub(super) orders: Orders,
     pub(super) links: Links,
+    pub(super) urgent_bytes: Allowance,
     pub(crate) ways: Arc<Ways>,
     pub(super) rules: Rules,
     pub(super) spread: Spread,
@@ -67,6 +70,7 @@ impl State {
             gatherings: Gatherings::default(),
             orders: Orders::default(),
             links: Links::new(managers.replica.clone(), rpc, ways.clone()),
+            urgent_bytes: Allowance::new(URGENT_LINK_BYTES_MAX),
             ways,
             rules: Rules::default(),
             spread: Spread::default(),

@@ -15,7 +15,7 @@
 //! ```
 //!
 //! A channel sends only as much as its receiver has allowed. So the link is always read, and a slow
-//! client holds up no other one. Clients and priorities take turns, and so do the channels of one.
+//! client holds up no other one. Clients take turns, with a line for each priority.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
