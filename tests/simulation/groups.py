@@ -20,7 +20,7 @@ MISTAKES = ("skipped-read-index", "early-acknowledgement", "lease-restart", "los
             "forgetful-vote", "ignored-hash", "unchecked-snapshot", "hasty-readiness", "assumed-version",
             "ignored-disks", "refused-deletion", "acknowledged-window", "unapplied-read", "minority-read",
             "stubborn-leader", "lost-stamps", "ignored-hold", "no-setback", "no-pause", "no-sparing",
-            "no-priority")
+            "no-resumption", "no-priority")
 SUMMARY = re.compile(r"(\d+) seeds, (\d+) operations, ([\d.]+) virtual hours, ([\d.]+) s")
 
 

@@ -5,7 +5,8 @@
 //!
 //! | rule | what must hold |
 //! |---|---|
-//! | `outages` | time without a majority does not count, and afterwards the lease ends on time |
+//! | `outages` | time without a majority does not count |
+//! | `expiry` | after an outage, a lease ends on time |
 //! | `renewals` | a renewal that reaches the leader in time keeps the lease, however long it waits |
 //! | `turns` | renewals, revocations and neighbours do not wait for the end of a flood |
 
@@ -38,17 +39,16 @@ const SYNCS_MAX: u32 = 6;
 
 pub(crate) async fn happen(world: &Arc<World>) -> Result<(), Broken> {
     let voters = Vec::from_iter(seat_voters(world).await?);
-    let Some(leader) = world.leader() else {
-        return Ok(());
-    };
+    let leader = world
+        .leader()
+        .ok_or_else(|| broken("recovery", "no leader".into()))?;
     let grant = LeaseGrantRequest {
         ttl: TTL.as_secs() as i64,
         id: LEASE,
     };
     let granted = Instant::now();
-    if leader.write(Change::Grant(grant)).await.is_err() {
-        return Ok(());
-    }
+    let written = leader.write(Change::Grant(grant)).await;
+    written.map_err(|it| broken("recovery", format!("no lease: {it:?}")))?;
     let played = match world.below(4) {
         0 => renew_late(world, &leader, granted).await,
         1 => pass_a_flood(world, &leader).await,
@@ -98,10 +98,9 @@ async fn outlast_an_outage(
         return Err(broken("outages", "a lease ended in an outage".into()));
     }
     sleep(TTL + LATE_MAX).await;
-    let has_lease = |it: &Arc<Process>| it.leads() && it.copy().leases().any(|id| id == LEASE);
-    match world.processes().iter().any(has_lease) {
-        true => Err(broken("outages", "a lease outlives its time".into())),
-        false => Ok(()),
+    match world.leader().map(|it| it.copy().lease_ends_ms(LEASE)) {
+        Some(None) => Ok(()),
+        _ => Err(broken("expiry", "a lease outlives its time".into())),
     }
 }
 
@@ -138,9 +137,9 @@ async fn renew_late(world: &World, leader: &Arc<Process>, granted: Instant) -> R
     sleep_until(asks).await;
     let renewing = leader.write_as(writer(TENANT, Priority::Renewal), renewal());
     match timeout(TTL, renewing).await.map(is_renewed) {
-        Ok(Some(true) | None) => Ok(()),
+        Ok(Some(true)) => Ok(()),
         Ok(Some(false)) => Err(broken("renewals", "a lease ended under its renewal".into())),
-        Err(_) => Err(broken("renewals", "a renewal gets no answer".into())),
+        Ok(None) | Err(_) => Err(broken("renewals", "a renewal gets no answer".into())),
     }
 }
 
@@ -157,8 +156,12 @@ async fn pass_a_flood(world: &World, leader: &Arc<Process>) -> Result<(), Broken
         ("neighbour", writer("other", Priority::Normal), ballast(1)),
     ] {
         let written = timeout(SYNCS_MAX * sync, leader.write_as(writer, change)).await;
-        if written.is_err() {
-            return Err(broken("turns", format!("a {what} waits behind a flood")));
+        // The revocation also shows that the lease was still there.
+        if !matches!(written, Ok(Ok(_))) {
+            return Err(broken(
+                "turns",
+                format!("a {what} beside a flood: {written:?}"),
+            ));
         }
     }
     Ok(())
@@ -201,6 +204,7 @@ mod tests {
         for (omission, rule) in [
             (Omission::Setback, "outages"),
             (Omission::Pause, "outages"),
+            (Omission::Resumption, "expiry"),
             (Omission::Sparing, "renewals"),
             (Omission::Priority, "turns"),
         ] {

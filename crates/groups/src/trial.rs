@@ -45,7 +45,7 @@ pub(crate) enum Mistake {
 }
 
 impl Mistake {
-    pub(crate) const ALL: [Self; 22] = [
+    pub(crate) const ALL: [Self; 23] = [
         Self::Group("skipped-read-index", Bug::SkippedReadIndex),
         Self::Group("early-acknowledgement", Bug::EarlyAcknowledgement),
         Self::Leader("lease-restart", LeaderBug::RenewsLeases),
@@ -53,6 +53,7 @@ impl Mistake {
         Self::Leader("lost-stamps", LeaderBug::LosesStamps),
         Self::Lacking("no-setback", Omission::Setback),
         Self::Lacking("no-pause", Omission::Pause),
+        Self::Lacking("no-resumption", Omission::Resumption),
         Self::Lacking("no-sparing", Omission::Sparing),
         Self::Lacking("no-priority", Omission::Priority),
         Self::Copy("unapplied-read", CopyBug::UnappliedRead),

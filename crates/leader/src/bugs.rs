@@ -15,6 +15,8 @@ pub enum Omission {
     Setback,
     /// A leader counts the time in which it had no majority.
     Pause,
+    /// The clock stays paused when the majority is back.
+    Resumption,
     /// A lease expires although its renewal is under way.
     Sparing,
     /// An urgent write waits behind its client's other writes.

@@ -74,7 +74,7 @@ impl LeaseClock {
 
     /// Lets the clock go on from where it stands. Called when a majority answers again.
     pub(crate) fn resume(&mut self, now: Duration) {
-        if let Some(lost) = self.paused.take() {
+        if let Some(lost) = self.paused.take_if(|_| !Omission::Resumption.is_made()) {
             self.clock.lead(lost, now);
         }
     }
