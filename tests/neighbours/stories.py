@@ -92,8 +92,8 @@ class Neighbours(unittest.TestCase):
         large = busy.Request("PUT", "/v1/consistent/large", b"v" * 300_000)
         flood = busy.flood(self.stage, user, [scene.at_worker], large, 30)
         # These share the link of the renewals.
-        unlock = json.dumps({"key": busy.encoded("k" * 4_000)}).encode()
-        unlocks = busy.flood(self.stage, scene.access, [scene.at_worker], busy.Request("POST", "/v3/lock/unlock", unlock), 200)
+        unlock = busy.Request("POST", "/v3/lock/unlock", json.dumps({"key": busy.encoded("k" * 4_000)}).encode())
+        unlocks = busy.flood(self.stage, scene.access, [scene.at_worker], unlock, 200)
 
         def is_full():
             queues = subprocess.check_output(["tc", "-s", "qdisc", "show", "dev", "lo"], text=True)
@@ -145,7 +145,8 @@ class Neighbours(unittest.TestCase):
         with self.subTest("the open requests of the gateway"):
             urgent = prepared("--max-concurrent-streams", 1)
             waiting = json.dumps({"name": busy.encoded(held_lock(urgent)), "lease": int(urgent.lease(), 16)})
-            busy.flood(self.stage, scene.access, [urgent.place], busy.Request("POST", "/v3/lock/lock", waiting.encode()), 1)
+            waiting = busy.Request("POST", "/v3/lock/lock", waiting.encode())
+            busy.flood(self.stage, scene.access, [urgent.place], waiting, 1)
             queue = f"/v1/locks/held%2F{urgent.place}"
             net.wait_for("a request waits for the lock", lambda: urgent.made("GET", queue)["waiting"], PATIENCE_S)
             self.assertRaises(TimeoutError, urgent.send, "POST", "/v3/lease/leases", "{}", 1)
