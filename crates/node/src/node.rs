@@ -36,8 +36,9 @@ use crate::managers::{ManagersState, RaftService, Runner};
 use crate::options::{CLOCK_AHEAD_MAX_MIN, Options};
 use crate::own::managers_keys;
 use crate::own::tags::check_tags;
-use crate::query::{Desk, QueryService};
+use crate::query::{Desk, ProxyService, QueryService};
 use crate::rpc::{Prover, RpcClient, RpcServer, runs_at};
+use crate::service::roster::TokenListService;
 use crate::storage::small_files::SmallFiles;
 use crate::storage::{Reckoning, StorageError, Store, Writer, off_thread};
 use crate::streams::{Security, Streams};
@@ -448,6 +449,9 @@ impl Launch {
                 },
             };
             let node = self.handle.clone();
+            let is_manager = self.member.role == dui_core::Role::Manager;
+            let rest = ProxyService::new(node.rpc.clone().filter(|_| is_manager), rest);
+            let rest = TokenListService::new(node.service(), rest);
             self.rpc_server.open(Arc::new(HealthService { node, rest }));
         }
         let (driver, managers) = (self.driver.spawn(), self.runner.map(Runner::spawn));

@@ -21,8 +21,13 @@ const AGAIN: Duration = Duration::from_secs(2);
 /// A host that has died is suspect sooner. Its links are not the problem.
 const BROKEN_MIN: Duration = Duration::from_secs(3);
 
-/// The problems of a member, or why it could not be asked.
-pub(super) type Found = Result<Vec<Condition>, LinkFault>;
+#[derive(Debug, Default)]
+pub(super) struct Found {
+    /// What is wrong with the leader's own link to the member.
+    pub(super) fault: Option<LinkFault>,
+    /// The problems that the member has told, if need be through a voter.
+    pub(super) told: Vec<Condition>,
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Patrol {
@@ -37,7 +42,14 @@ struct Case {
     /// Zero until its first visit.
     due: Mono,
     broken_since: Option<Mono>,
-    conditions: Vec<Condition>,
+    link: Option<Condition>,
+    told: Vec<Condition>,
+}
+
+impl Case {
+    fn conditions(&self) -> impl Iterator<Item = &Condition> {
+        self.link.iter().chain(&self.told)
+    }
 }
 
 impl Patrol {
@@ -77,37 +89,34 @@ impl Patrol {
     ) {
         self.under_way.remove(&id);
         let mut case = self.cases.remove(&id).unwrap_or_default();
-        match found {
-            Ok(none) if none.is_empty() => return,
-            Ok(conditions) => (case.conditions, case.broken_since) = (conditions, None),
-            Err(fault) => {
+        case.told = found.told;
+        match found.fault {
+            None if case.told.is_empty() => return,
+            None => (case.link, case.broken_since) = (None, None),
+            Some(fault) => {
                 let lasted = now - *case.broken_since.get_or_insert(now);
-                if lasted >= BROKEN_MIN {
-                    case.conditions = vec![Condition {
-                        lasted,
-                        ..describe(fault)
-                    }];
-                }
+                case.link = (lasted >= BROKEN_MIN).then(|| Condition {
+                    lasted,
+                    ..describe(fault)
+                });
             }
         }
         case.due = now + AGAIN;
         self.cases.insert(id, case);
         let visited = self.cases.iter().filter(|it| !it.1.due.is_zero());
         if visited.clone().count() > CASES_MAX {
-            let mildest =
-                visited.min_by_key(|it| it.1.conditions.iter().map(|it| it.severity).max());
+            let mildest = visited.min_by_key(|it| it.1.conditions().map(|it| it.severity).max());
             self.cases.remove(&mildest.map_or(id, |it| *it.0));
         }
     }
 
     /// What the member has told last.
     pub(super) fn known(&self, id: NodeId) -> Vec<Condition> {
-        let case = self.cases.get(&id).filter(|it| it.broken_since.is_none());
-        case.map_or(Vec::new(), |it| it.conditions.clone())
+        self.cases.get(&id).map_or(Vec::new(), |it| it.told.clone())
     }
 
     pub(super) fn findings(&self) -> impl Iterator<Item = &Condition> {
-        self.cases.values().flat_map(|it| &it.conditions)
+        self.cases.values().flat_map(Case::conditions)
     }
 }
 
@@ -139,9 +148,10 @@ mod tests {
     }
 
     fn ill(is_ill: bool) -> Found {
-        Ok(Vec::from_iter(
-            is_ill.then(|| Kind::DiskFull.of(Severity::Warning, "")),
-        ))
+        Found {
+            fault: None,
+            told: Vec::from_iter(is_ill.then(|| Kind::DiskFull.of(Severity::Warning, ""))),
+        }
     }
 
     #[test]
@@ -167,7 +177,10 @@ mod tests {
         patrol.handle_ring(NodeId(999));
         play(patrol, 10_000, 60..70, |id| {
             if id == 999 {
-                Ok(vec![worse.clone()])
+                Found {
+                    fault: None,
+                    told: vec![worse.clone()],
+                }
             } else {
                 ill(true)
             }
@@ -179,8 +192,24 @@ mod tests {
     fn only_a_link_that_stays_broken_is_reported() {
         let patrol = &mut Patrol::default();
         for (seconds, count) in [(0..3, 0), (3..5, 1)] {
-            play(patrol, 1, seconds, |_| Err(LinkFault::Broken));
+            play(patrol, 1, seconds, |_| cut(false));
             assert_eq!(patrol.findings().count(), count);
+        }
+    }
+
+    #[test]
+    fn a_broken_link_hides_no_problem_of_the_member() {
+        let patrol = &mut Patrol::default();
+        play(patrol, 1, 0..5, |_| cut(true));
+        assert_eq!(patrol.findings().count(), 2);
+        play(patrol, 1, 5..8, |_| ill(true));
+        assert!(patrol.findings().all(|it| it.is_any(&[Kind::DiskFull])));
+    }
+
+    fn cut(is_ill: bool) -> Found {
+        Found {
+            fault: Some(LinkFault::Broken),
+            ..ill(is_ill)
         }
     }
 }

@@ -56,19 +56,27 @@ pub(crate) async fn patrol(node: Handle, rpc: RpcClient, me: NodeId) -> Result<(
 }
 
 async fn visit(node: Handle, rpc: RpcClient, id: NodeId) -> Result<(), HandleError> {
-    let answer = rpc.examine(id, &REQUEST).await;
+    let (fault, answer) = match rpc.examine(id, &REQUEST).await {
+        Ok(answer) => (None, answer),
+        Err(fault) => {
+            let voters = node.other_voters(None).await;
+            let answer = rpc.echo_through(&voters, id, &REQUEST).await;
+            (Some(fault), answer.unwrap_or_default())
+        }
+    };
     let (own, other) = node
         .core
         .ask(move |peer, _| (peer.this().member, peer.member(id)))
         .await?;
-    let found: Found = match other.as_ref().filter(|it| is_live(it)) {
-        // It was too busy to answer.
-        Some(_) if answer.as_ref().is_ok_and(|it| it.starts_with(b" ")) => {
-            Ok(node.monitor.notes().patrol.known(id))
-        }
-        Some(other) => answer.map(|it| problems_in(&it, &own, other)),
-        None => Ok(Vec::new()),
-    };
+    let found = other.as_ref().filter(|it| is_live(it)).map(|other| Found {
+        fault,
+        told: match answer.starts_with(b" ") {
+            // It was too busy to answer.
+            true => node.monitor.notes().patrol.known(id),
+            false => problems_in(&answer, &own, other),
+        },
+    });
+    let found = found.unwrap_or_default();
     let describe = |fault| link(&own, other.as_ref().unwrap_or(&own), fault);
     node.monitor
         .notes()
@@ -144,7 +152,16 @@ pub(crate) async fn ring(node: Handle, rpc: RpcClient) {
         let has_problem = health.borrow().iter().any(is_news);
         if let (Place::There(leader), true) = (place, has_problem) {
             let via = node.service.ways.via(leader).zip(Some(Purpose::Requests));
-            rpc.echo(leader, via, &RING).await;
+            // A node that sends no requests does not know that it needs a detour.
+            let voters = node.other_voters(Some(leader)).await.into_iter();
+            for via in [via]
+                .into_iter()
+                .chain(voters.map(|it| Some((it, Purpose::Requests))))
+            {
+                if rpc.echo(leader, via, &RING).await.is_some() {
+                    break;
+                }
+            }
         }
         tokio::select! {
             _ = timeout(RING_AGAIN, node.managers.replica.other_leader(Some(place))) => {}

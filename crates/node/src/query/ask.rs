@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dui_core::NodeId;
-use dui_raft::group::{Lane, Transport};
+use dui_raft::group::{Lane, Transport, Unreached};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
@@ -110,15 +110,16 @@ impl Handle {
             time,
         });
         let together = Arc::new(Semaphore::new(TOGETHER_MAX));
+        let voters = Arc::new(self.other_voters(None).await);
         let mut asking = JoinSet::new();
         for id in members {
             let (node, question) = (self.clone(), question.clone());
-            let together = together.clone();
+            let (together, voters) = (together.clone(), voters.clone());
             asking.spawn(async move {
                 let asked = async {
                     // The semaphore is never closed, so this cannot fail.
                     let _place = together.acquire().await;
-                    node.query_one(id, &question, until).await
+                    node.query_one(id, &question, &voters, until).await
                 };
                 let payload = timeout_at(until, asked).await;
                 Answer {
@@ -140,20 +141,26 @@ impl Handle {
         &self,
         id: NodeId,
         question: &Question,
+        voters: &[NodeId],
         until: Instant,
     ) -> Result<Vec<u8>, NoAnswer> {
-        let left = until.saturating_duration_since(Instant::now());
-        let question = Question {
+        let left = || until.saturating_duration_since(Instant::now());
+        let timed = |left: Duration| Question {
             time: left - WAY_BACK.min(left / 10),
             ..question.clone()
         };
         let reply = match &self.rpc {
-            _ if id == question.from => self.desk.ask(question).await,
+            _ if id == question.from => self.desk.ask(timed(left())).await,
             None => return Err(NoAnswer::Unreached("this node only diagnoses".into())),
             Some(rpc) => {
-                let response = rpc.call(id, Lane::Program, question.encode(), left).await;
-                let response = response.map_err(|why| NoAnswer::Unreached(why.to_string()))?;
-                Reply::decode(&response).ok_or(NoAnswer::Unknown)?
+                let unreached = |why: Unreached| NoAnswer::Unreached(why.to_string());
+                let proxy = rpc.find_proxy(id, voters).await.map_err(unreached)?;
+                let (question, left) = (timed(left()), left());
+                let response = match proxy {
+                    None => rpc.call(id, Lane::Program, question.encode(), left).await,
+                    Some(voter) => rpc.query_through((voter, id), &question, left).await,
+                };
+                Reply::decode(&response.map_err(unreached)?).ok_or(NoAnswer::Unknown)?
             }
         };
         match reply {

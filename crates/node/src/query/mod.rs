@@ -3,10 +3,11 @@
 //! A node sends a separate request to each member, all at the same time, and waits for the answers
 //! until a deadline. Nodes store neither queries nor answers. Each query has a name. A program
 //! registers either for one name or for all names. On each node, only one program receives the
-//! query.
+//! query. If the sender cannot reach a member, a voter passes the query on.
 
 mod ask;
 mod desk;
+mod proxy;
 mod service;
 mod wire;
 
@@ -15,7 +16,9 @@ use std::time::Duration;
 pub use ask::{Answer, NoAnswer, Queries};
 pub(crate) use desk::Desk;
 pub use desk::Query;
+pub(crate) use proxy::ProxyService;
 pub(crate) use service::QueryService;
+pub(crate) use wire::harmless;
 
 /// The maximum payload size of a query or an answer, in bytes.
 pub const QUERY_BYTES_MAX: usize = 8 << 10;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use dui_core::NodeId;
 use prost::Message;
 
-use super::{NAME_BYTES_MAX, QUERY_BYTES_MAX, QUERY_TIME_MAX};
+use super::{CLIENT_URL_QUERY, NAME_BYTES_MAX, QUERY_BYTES_MAX, QUERY_TIME_MAX};
 
 #[derive(Clone, PartialEq, Message)]
 struct Request {
@@ -24,6 +24,9 @@ struct Asked {
     payload: Vec<u8>,
     #[prost(uint64, tag = "3")]
     time_ms: u64,
+    /// Only from a proxy. Like the id in a hello, it is what a member says, and proves nothing.
+    #[prost(bytes = "vec", tag = "4")]
+    sender: Vec<u8>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -55,7 +58,17 @@ pub(super) struct Question {
 
 impl Question {
     pub(super) fn encode(&self) -> Vec<u8> {
+        self.encode_as(Vec::new())
+    }
+
+    /// For a connection of another node than the sender.
+    pub(super) fn encode_with_sender(&self) -> Vec<u8> {
+        self.encode_as(self.from.to_bytes().into())
+    }
+
+    fn encode_as(&self, sender: Vec<u8>) -> Vec<u8> {
         let query = Asked {
+            sender,
             name: self.name.clone(),
             payload: self.payload.clone(),
             time_ms: u64::try_from(self.time.as_millis()).unwrap_or(u64::MAX),
@@ -70,15 +83,26 @@ impl Question {
             name,
             payload,
             time_ms,
+            sender,
         } = Request::decode(request).ok()?.query?;
         let fits = name.len() <= NAME_BYTES_MAX && payload.len() <= QUERY_BYTES_MAX;
         fits.then_some(Self {
-            from,
+            from: NodeId::from_slice(&sender).unwrap_or(from),
             name,
             payload,
             time: Duration::from_millis(time_ms).min(QUERY_TIME_MAX),
         })
     }
+}
+
+/// A request with these further fields, which an older node takes for a query that needs no answer.
+/// Without the query, it would count the request as that of a manager without a proof.
+pub(crate) fn harmless(fields: &[u8]) -> Vec<u8> {
+    let query = Some(Asked {
+        name: CLIENT_URL_QUERY.into(),
+        ..Asked::default()
+    });
+    [&Request { query }.encode_to_vec(), fields].concat()
 }
 
 /// The reply of a node to a query.
@@ -142,6 +166,8 @@ mod tests {
         ];
         assert_eq!(sent, golden);
         assert_eq!(Question::decode(ANN, &sent), Some(question()));
+        let passed_on = question().encode_with_sender();
+        assert_eq!(Question::decode(NodeId(2), &passed_on), Some(question()));
         for reply in [
             Reply::Answer(vec![0xff]),
             Reply::Answer(Vec::new()),

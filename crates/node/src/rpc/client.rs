@@ -24,6 +24,17 @@ use super::silence::Standing;
 use super::{Hello, Kind};
 use crate::streams::{Sealing, Tunnel, Unsecured, connect, hear, say};
 
+/// After this time without an answer, [`RpcClient::test`] gives up an open connection.
+const PING_MAX: Duration = Duration::from_millis(500);
+
+/// One of the connections to a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Line {
+    Lane(Lane),
+    /// To a voter that asks others for this node. Such requests are slow, and must not delay Raft.
+    Proxy,
+}
+
 /// Sends requests to other nodes. Clones are cheap.
 #[derive(Clone, Debug)]
 pub(crate) struct RpcClient(pub(super) Arc<Shared>);
@@ -35,7 +46,7 @@ pub(super) struct Shared {
     budget: Budget,
     /// The address of this node. It is the source address of outgoing connections.
     bound: watch::Receiver<SocketAddr>,
-    slots: Mutex<HashMap<(NodeId, Lane), Slot>>,
+    slots: Mutex<HashMap<(NodeId, Line), Slot>>,
     made: AtomicU64,
     /// The node's runtime. Connections live there, because the runtime of a caller may end.
     runtime: Handle,
@@ -138,11 +149,46 @@ impl RpcClient {
         Ok(tunnel)
     }
 
-    async fn ask(self, to: NodeId, lane: Lane, call: Vec<u8>) -> Result<Vec<u8>, Unreached> {
-        let slot = lock(&self.0.slots).entry((to, lane)).or_default().clone();
+    /// Sends a request, and waits at most `limit` for its response.
+    pub(crate) fn call_on(
+        &self,
+        to: NodeId,
+        line: Line,
+        call: Vec<u8>,
+        limit: Duration,
+    ) -> ResponseFuture {
+        self.0.made.fetch_add(1, Ordering::Relaxed);
+        let calls = self.clone();
+        Box::pin(async move {
+            let asked = timeout(limit, calls.ask(to, line, call)).await;
+            asked
+                .unwrap_or_else(|_| Err(Unreached(format!("no answer from {to} within {limit:?}"))))
+        })
+    }
+
+    /// Makes sure that the next request has a connection that has just worked. An open one may be
+    /// older than a cut, so it must answer `ping`. Otherwise a new one replaces it.
+    pub(crate) async fn test(&self, to: NodeId, line: Line, ping: &[u8]) -> Result<(), Unreached> {
+        let slot = self.slot(to, line);
+        let open = slot.lock().await.as_ref().map(|it| it.connection.clone());
+        if let Some(open) = open.filter(|it| it.standing() != Standing::Ended) {
+            if let Ok(Ok(_)) = timeout(PING_MAX, open.ask(ping)).await {
+                return Ok(());
+            }
+            slot.lock().await.take_if(|it| it.connection.is(&open));
+        }
+        self.connection(&slot, to, line).await.map(drop)
+    }
+
+    fn slot(&self, to: NodeId, line: Line) -> Slot {
+        lock(&self.0.slots).entry((to, line)).or_default().clone()
+    }
+
+    async fn ask(self, to: NodeId, line: Line, call: Vec<u8>) -> Result<Vec<u8>, Unreached> {
+        let slot = self.slot(to, line);
         let mut again = true;
         loop {
-            let connection = self.connection(&slot, to, lane).await?;
+            let connection = self.connection(&slot, to, line).await?;
             match connection.ask(&call).await {
                 Ok(answer) => return Ok(answer),
                 // The connection was closed before the whole request was sent. This happens if the
@@ -158,7 +204,7 @@ impl RpcClient {
         &self,
         slot: &Slot,
         to: NodeId,
-        lane: Lane,
+        line: Line,
     ) -> Result<Connection, Unreached> {
         let mut slot = slot.lock().await;
         if let Some(open) = &*slot {
@@ -178,7 +224,7 @@ impl RpcClient {
             return Ok(open.connection.clone());
         }
         *slot = None;
-        let connecting = self.0.runtime.spawn(self.0.clone().connect(to, lane, ends));
+        let connecting = self.0.runtime.spawn(self.0.clone().connect(to, line, ends));
         let connection = connecting
             .await
             .map_err(|stopped| Unreached(stopped.to_string()))??;
@@ -202,11 +248,11 @@ impl Shared {
     async fn connect(
         self: Arc<Self>,
         to: NodeId,
-        lane: Lane,
+        line: Line,
         ends: (SocketAddr, SocketAddr),
     ) -> Result<Connection, Unreached> {
-        // Queries go to any node. All other lanes lead to managers.
-        let to_manager = lane != Lane::Program;
+        // Queries go to any node. All other lines lead to managers.
+        let to_manager = line != Line::Lane(Lane::Program);
         let Greeted {
             socket,
             sealing,
@@ -342,12 +388,6 @@ impl Shared {
 
 impl Transport for RpcClient {
     fn call(&self, to: NodeId, lane: Lane, call: Vec<u8>, limit: Duration) -> ResponseFuture {
-        self.0.made.fetch_add(1, Ordering::Relaxed);
-        let calls = self.clone();
-        Box::pin(async move {
-            let asked = timeout(limit, calls.ask(to, lane, call)).await;
-            asked
-                .unwrap_or_else(|_| Err(Unreached(format!("no answer from {to} within {limit:?}"))))
-        })
+        self.call_on(to, Line::Lane(lane), call, limit)
     }
 }

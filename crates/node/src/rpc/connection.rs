@@ -111,6 +111,10 @@ impl Connection {
         Self { frames, shared }
     }
 
+    pub(super) fn is(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.shared, &other.shared)
+    }
+
     pub(super) fn standing(&self) -> Standing {
         if self.frames.is_closed() || self.shared.broken_off.load(Ordering::Relaxed) {
             Standing::Ended

@@ -24,6 +24,7 @@ mod connection;
 mod echo;
 mod original;
 mod proof;
+mod race;
 mod relay;
 mod server;
 mod silence;
@@ -35,10 +36,11 @@ use dui_core::{ClusterName, NodeId};
 use dui_flow::peer_port::Purpose;
 use prost::Message;
 
-pub(crate) use client::RpcClient;
+pub(crate) use client::{Line, RpcClient};
 pub(crate) use echo::LinkFault;
 pub(crate) use original::runs_at;
 pub(crate) use proof::Prover;
+pub(crate) use race::first_success;
 pub(crate) use server::{Caller, RpcServer, Service, is_hello};
 pub(crate) use tunnels::Tunnels;
 

@@ -1,0 +1,99 @@
+//! Fetch: gets the token list from the leader, or else from a voter that asks the leader.
+//!
+//! A relay has places for a few dozen nodes, but every host needs the list. A voter reads it as
+//! linearizably as the host would, so an answer never brings a revoked token back.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::time::Duration;
+
+use bytes::Bytes;
+use dui_core::NodeId;
+use dui_kv::roster::TokenList;
+use futures_util::FutureExt;
+use prost::Message;
+
+use super::call::Wish;
+use crate::consistent::Place;
+use crate::query::harmless;
+use crate::rpc::{self, Caller, Line, first_success};
+use crate::service::access::{Service, TIME_MAX};
+use crate::service::error::Error;
+
+/// An empty message in field 44.
+const REQUEST: [u8; 3] = [0xe2, 0x02, 0x00];
+/// The head start of the leader, and of each voter on the next.
+const STAGGER: Duration = Duration::from_millis(300);
+
+#[derive(Clone, PartialEq, Message)]
+struct Response {
+    /// `None` if the voter has no leader, or is of an older release.
+    #[prost(message, optional, tag = "44")]
+    token_list: Option<TokenList>,
+}
+
+impl Service {
+    /// The present token list. `None` if no manager has answered.
+    #[doc(hidden)]
+    pub async fn token_list(&self) -> Option<TokenList> {
+        let mut voters = match self.replica().place() {
+            Some(Place::There(leader)) => self.node().other_voters(Some(leader)).await,
+            _ => Vec::new(),
+        };
+        let first = getrandom::u32().unwrap_or_default() as usize % voters.len().max(1);
+        voters.rotate_left(first);
+        let others = Vec::from_iter(voters.into_iter().map(|it| self.list_of_voter(it).boxed()));
+        let found = first_success(STAGGER, self.list_of_leader().boxed(), others);
+        found.await.ok()
+    }
+
+    async fn list_of_leader(&self) -> Result<TokenList, ()> {
+        match self.roster(None, Wish::TokenList).await {
+            Ok(answer) => Ok(answer.token_list),
+            // Under a leader of an older release, the cluster has no tokens.
+            Err(Error::Unsupported(_)) => Ok(TokenList::default()),
+            Err(_) => Err(()),
+        }
+    }
+
+    async fn list_of_voter(&self, voter: NodeId) -> Result<TokenList, ()> {
+        let rpc = self.node().rpc.as_ref().ok_or(())?;
+        let asking = rpc.call_on(voter, Line::Proxy, harmless(&REQUEST), TIME_MAX);
+        let response = Response::decode(&asking.await.map_err(drop)?[..]);
+        response.map_err(drop)?.token_list.ok_or(())
+    }
+}
+
+/// Answers requests for the token list, and passes all others to another service.
+pub(crate) struct TokenListService<S> {
+    service: Service,
+    request: Vec<u8>,
+    rest: S,
+}
+
+impl<S> TokenListService<S> {
+    pub(crate) fn new(service: Service, rest: S) -> Self {
+        Self {
+            service,
+            request: harmless(&REQUEST),
+            rest,
+        }
+    }
+}
+
+impl<S: rpc::Service> rpc::Service for TokenListService<S> {
+    fn answer(
+        &self,
+        from: Caller,
+        request: Bytes,
+    ) -> Pin<Box<dyn Future<Output = Option<Vec<u8>>> + Send>> {
+        if request != self.request {
+            return self.rest.answer(from, request);
+        }
+        let service = self.service.clone();
+        Box::pin(async move {
+            let token_list = service.list_of_leader().await.ok();
+            Some(Response { token_list }.encode_to_vec())
+        })
+    }
+}
