@@ -26,6 +26,12 @@ pub(crate) enum Bug {
     ConfirmsEarly,
     /// The leader calls only the first batch of the hosts that it does not know.
     CallsFew,
+    /// The leader sends no notice.
+    OnlyQueries,
+    /// It does not repeat one.
+    AnnouncesOnce,
+    /// A host confirms a notice before it has that edition.
+    ConfirmsNotice,
     /// A manager with prepared secrets does not wait for the others.
     FoundsAlone,
     /// It asks no other manager for the present key.

@@ -6,14 +6,13 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use dui_kv::roster::TokenList;
-use dui_node::Query;
-use dui_node::service::Error;
-use dui_node::service::roster::Wish;
+use dui_node::core::Event;
+use dui_node::{NodeEvent, Query};
 use dui_trust::host::follower::{self, Follower, Output};
 use dui_trust::host::renewer::Stored;
-use dui_trust::rollout::QUERY;
-use futures_util::FutureExt;
+use dui_trust::rollout::{CONFIRMATION_QUERY, NOTICE_KEY, QUERY, QUERY_TIME};
 use futures_util::future::Fuse;
+use futures_util::{FutureExt, StreamExt};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -91,6 +90,8 @@ pub async fn follow(app: App) {
     let key_step = keys.as_mut().map(|it| it.borrow_and_update().step);
     let mut follower = Follower::new(now().mono, trust.token_list.borrow().clone(), key_step);
     let (mut fetching, mut storing) = (pin!(Fuse::terminated()), pin!(Fuse::terminated()));
+    let mut confirming = pin!(Fuse::terminated());
+    let mut notices = app.handle().subscribe_to(may_be_notice);
     let mut is_unstored = false;
     loop {
         match follower.poll(now()) {
@@ -98,12 +99,21 @@ pub async fn follow(app: App) {
             Output::Use(list) => app.use_token_list(list),
             Output::Store(bytes) => storing.set(store(app, bytes, is_unstored).fuse()),
             Output::Answer(query, edition) => _ = Query::answer(query, edition.into()),
+            Output::Confirm(payload) => confirming.set(confirm(app, payload).fuse()),
             Output::WakeAt(at) => tokio::select! {
                 query = queries.next(), if follower.has_room() => {
                     let Some(query) = query else { return };
                     let payload = query.payload.clone();
                     follower.handle_query(now().mono, query, &payload);
                 }
+                Some(_) = notices.next() => {
+                    if let Ok(Some(notice)) = app.handle().entry(NOTICE_KEY.into()).await
+                        && let Ok(this) = app.handle().this().await
+                    {
+                        follower.handle_notice(now().mono, this.member.id, notice.entry.value());
+                    }
+                }
+                () = &mut confirming => {}
                 list = &mut fetching => follower.handle_fetched(now().mono, list),
                 is_written = &mut storing => {
                     is_unstored = !is_written;
@@ -117,12 +127,24 @@ pub async fn follow(app: App) {
     }
 }
 
+fn may_be_notice(event: &NodeEvent) -> bool {
+    match event {
+        NodeEvent::Core(Event::SharedChanged { entry, .. }) => entry.key() == NOTICE_KEY,
+        NodeEvent::Reset => true,
+        _ => false,
+    }
+}
+
 async fn fetch(app: &App) -> Option<TokenList> {
-    match app.etcd().service().roster(None, Wish::TokenList).await {
-        Ok(answer) => Some(answer.token_list),
-        // Under a leader of an older release, the cluster has no tokens.
-        Err(Error::Unsupported(_)) => Some(TokenList::default()),
-        Err(_) => None,
+    app.etcd().service().token_list().await
+}
+
+/// If it gets lost, the leader repeats its notice.
+async fn confirm(app: &App, payload: Vec<u8>) {
+    let node = app.handle();
+    if let Some(leader) = node.leader().await.ok().and_then(|it| it.leader) {
+        let name = CONFIRMATION_QUERY.into();
+        _ = node.query(vec![leader.id], name, payload, QUERY_TIME).await;
     }
 }
 

@@ -6,11 +6,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dui_core::{Mono, Now};
+use dui_core::{Mono, NodeId, Now};
 use dui_kv::roster::TokenList;
+use prost::Message;
 
 use crate::bugs::{self, Bug};
 use crate::rollout::Edition;
+use crate::rollout::notice::{Confirmation, Notice};
 use crate::secrets::{verified, with_check};
 
 /// The leader tells of each change, but a thief of the cluster key can keep it from doing so.
@@ -23,6 +25,12 @@ const EXPIRE_WITHIN: Duration = Duration::from_secs(10);
 /// A query gets an answer after this time at the latest. None would mean that the node has no API.
 const ANSWER_WITHIN: Duration = Duration::from_secs(4);
 const QUERIES_MAX: usize = 16;
+/// Any member can send all others a notice, so there is a pause after each.
+const NOTICE_PAUSE: Duration = Duration::from_secs(1);
+/// The hosts that a notice does not name follow it within this time, and not all at once.
+const NOTICE_SPREAD_MS: u64 = 2_000;
+/// If it names others, they first wait this long for their query.
+const QUERY_WITHIN: Duration = Duration::from_secs(5);
 
 /// `Q` is what the shell needs to answer a query of the leader.
 pub enum Output<Q> {
@@ -34,6 +42,8 @@ pub enum Output<Q> {
     Store(Vec<u8>),
     /// The edition that the query has named, or zeros if the node lacks it.
     Answer(Q, Edition),
+    /// Send the leader the query [`CONFIRMATION_QUERY`](crate::rollout::CONFIRMATION_QUERY).
+    Confirm(Vec<u8>),
     WakeAt(Mono),
 }
 
@@ -52,6 +62,12 @@ pub struct Follower<Q> {
     key_step: Option<u64>,
     /// Each with the edition that it names, and its deadline.
     queries: Vec<(Q, Option<Edition>, Mono)>,
+    /// The latest notice, whether this node must confirm it, and when it follows it.
+    notice: Option<(Confirmation, bool, Mono)>,
+    /// No notice is followed before this time.
+    notice_paused_until: Mono,
+    /// It is sent as soon as it is true.
+    owed: Option<Confirmation>,
 }
 
 /// Work that the shell does once at a time.
@@ -83,6 +99,9 @@ impl<Q> Follower<Q> {
             stored: None,
             key_step,
             queries: Vec::new(),
+            notice: None,
+            notice_paused_until: now,
+            owed: None,
         }
     }
 
@@ -102,6 +121,27 @@ impl<Q> Follower<Q> {
             self.handle_outdated();
         }
         self.queries.push((query, edition, now + ANSWER_WITHIN));
+    }
+
+    /// The shared entry [`NOTICE_KEY`](crate::rollout::NOTICE_KEY) has this value now. `me` is this node.
+    pub fn handle_notice(&mut self, now: Mono, me: NodeId, value: &[u8]) {
+        let notice = Notice::decode(value).ok();
+        let Some(notice) =
+            notice.filter(|it| it.confirmation.edition.len() == size_of::<Edition>())
+        else {
+            return;
+        };
+        let spread = Duration::from_millis(me.0 as u64 % NOTICE_SPREAD_MS);
+        let (must_confirm, wait) = match notice.names(me) {
+            true => (true, Duration::ZERO),
+            false if notice.names.is_empty() => (true, spread),
+            // A thief may have confirmed in this node's name.
+            false => (false, QUERY_WITHIN + spread),
+        };
+        let due = self.notice_paused_until.max(now + wait);
+        // Further notices must not postpone it.
+        let due = self.notice.as_ref().map_or(due, |it| it.2.min(due));
+        self.notice = Some((notice.confirmation, must_confirm, due));
     }
 
     /// `None` if no manager has answered.
@@ -143,6 +183,7 @@ impl<Q> Follower<Q> {
                 return Output::Store(with_check(&*list));
             }
         }
+        self.follow_notice(now.mono);
         if self.fetch.begins(now.mono) {
             return Output::Fetch;
         }
@@ -156,13 +197,30 @@ impl<Q> Follower<Q> {
             let (query, edition, _) = self.queries.remove(index);
             return Output::Answer(query, has(edition).unwrap_or_default());
         }
+        let is_true = |it: &mut Confirmation| {
+            whole.is_some_and(|own| it.edition == own.0) || bugs::has(Bug::ConfirmsNotice)
+        };
+        if let Some(confirmation) = self.owed.take_if(is_true) {
+            return Output::Confirm(confirmation.encode_to_vec());
+        }
         let jobs = [&self.fetch, &self.store]
             .into_iter()
             .filter(|it| !it.is_running);
         let times = jobs
             .map(|it| it.due)
-            .chain(self.queries.iter().map(|it| it.2));
+            .chain(self.queries.iter().map(|it| it.2))
+            .chain(self.notice.as_ref().map(|it| it.2));
         Output::WakeAt(times.fold(self.use_at, Mono::min))
+    }
+
+    fn follow_notice(&mut self, now: Mono) {
+        if let Some((confirmation, must_confirm, _)) = self.notice.take_if(|it| it.2 <= now) {
+            if self.settled().is_none_or(|it| confirmation.edition != it.0) {
+                self.handle_outdated();
+            }
+            self.notice_paused_until = now + NOTICE_PAUSE;
+            self.owed = must_confirm.then_some(confirmation);
+        }
     }
 
     /// The stored list, if it is also in use, and no other is on its way. An edition can come again: a

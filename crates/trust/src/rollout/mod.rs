@@ -3,9 +3,10 @@
 //! It sends only the edition. The member fetches the rest from a proven manager, and answers when
 //! that is in use and on its disk. So one query spreads a change and shows who lags, and a quiet
 //! cluster sends nothing. A new leader finds all that is left to do in the roster, so a [`Rollout`]
-//! lasts one term.
+//! lasts one term. A member that the query does not reach gets a notice by gossip.
 
 mod absent;
+pub(crate) mod notice;
 mod spread;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -17,6 +18,7 @@ use dui_core::{Member, Mono, NodeId, Role};
 use dui_kv::roster::{Edit, Retired, Roster, Rotation};
 
 use self::absent::Absent;
+pub use self::notice::{CONFIRMATION_QUERY, NOTICE_KEY, NOTICE_LIFE};
 use self::spread::Spread;
 pub use self::spread::{Answer, Edition, Process, Progress, Report};
 use crate::bugs::{self, Bug};
@@ -35,6 +37,8 @@ pub enum Output {
     Look,
     /// Send the query, and call [`Rollout::handle_answer`]. Queries for other editions are of no more use.
     Query(Process, Edition),
+    /// Write this value into the shared entry [`NOTICE_KEY`].
+    Announce(Vec<u8>),
     /// Remove the node of an expelled host from the members. The new key shuts it out in any case.
     Forget(NodeId),
     Edit(Edit),
@@ -121,14 +125,26 @@ impl Rollout {
         }
     }
 
+    /// A member has sent the query [`CONFIRMATION_QUERY`].
+    pub fn handle_confirmation(&mut self, from: NodeId, payload: &[u8]) {
+        if let Some(known) = &mut self.known {
+            known.spread.handle_confirmation(from, payload);
+        }
+    }
+
     pub fn poll(&mut self, now: Mono) -> Output {
+        let notice = self.known.as_mut().map(|it| it.spread.poll_notice(now));
+        let notice_at = match notice.unwrap_or(Err(Mono::MAX)) {
+            Ok(notice) => return Output::Announce(notice),
+            Err(at) => at,
+        };
         // Queries come first, because the shell may wait for a forget or an edit.
         let next = self.known.as_mut().map(|it| it.spread.poll(now));
         match next.unwrap_or(Err(Mono::MAX)) {
             Ok((process, edition)) => Output::Query(process, edition),
             Err(query_at) => self.outputs.pop_front().unwrap_or_else(|| {
                 if self.look_at > now {
-                    return Output::WakeAt(self.look_at.min(query_at));
+                    return Output::WakeAt(self.look_at.min(query_at).min(notice_at));
                 }
                 self.look_at = now + LOOK_EVERY;
                 Output::Look
@@ -152,7 +168,7 @@ impl Known {
             expelled: expelled
                 .filter_map(|it| Some((it.node.parse().ok()?, it.is_manager)))
                 .collect(),
-            spread: spread.unwrap_or_else(|| Spread::new(roster.token_list().edition())),
+            spread: spread.unwrap_or_else(|| Spread::new(now, roster.token_list().edition())),
             step: step
                 .filter(|it| it.0 == roster.rotation())
                 .unwrap_or((roster.rotation(), now)),

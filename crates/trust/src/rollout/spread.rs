@@ -7,6 +7,8 @@ use std::time::Duration;
 use dui_core::{Member, MemberState, Mono, NodeId, RunId};
 use prost::Message;
 
+use super::notice::Notices;
+
 /// Each query needs a connection.
 const TOGETHER_MAX: usize = 64;
 /// After this time, a silent member no longer holds up the others.
@@ -58,10 +60,11 @@ pub(super) struct Spread {
     planned: BTreeSet<(Mono, Process)>,
     /// The open queries that count against [`TOGETHER_MAX`], and until when.
     turns: VecDeque<(Mono, Process)>,
+    notices: Notices,
 }
 
 impl Spread {
-    pub(super) fn new(edition: Edition) -> Self {
+    pub(super) fn new(now: Mono, edition: Edition) -> Self {
         Self {
             edition,
             confirmed: BTreeSet::new(),
@@ -69,12 +72,12 @@ impl Spread {
             asked: BTreeSet::new(),
             planned: BTreeSet::new(),
             turns: VecDeque::new(),
+            notices: Notices::new(now, &edition),
         }
     }
 
     pub(super) fn waits_for(&self, node: NodeId) -> bool {
-        let runs = (node, RunId(0))..=(node, RunId(u128::MAX));
-        self.waiting.range(runs).next().is_some()
+        awaited(&self.waiting, node).is_some()
     }
 
     pub(super) fn look(&mut self, now: Mono, members: &[Member]) -> Report {
@@ -99,7 +102,19 @@ impl Spread {
                 }
             }
         }
+        self.notices
+            .retain(|it| awaited(&self.waiting, it).is_some());
         report
+    }
+
+    /// Its query stays planned or open, and ends there.
+    pub(super) fn handle_confirmation(&mut self, from: NodeId, payload: &[u8]) {
+        if self.notices.is_confirmed_by(from, payload)
+            && let Some(process) = awaited(&self.waiting, from)
+        {
+            self.waiting.remove(&process);
+            self.confirmed.insert(process);
+        }
     }
 
     pub(super) fn handle_answer(
@@ -119,6 +134,9 @@ impl Spread {
             Answer::Unconcerned => false,
             Answer::None => true,
         };
+        if *answer == Answer::None && self.waiting.contains_key(&from) {
+            self.notices.handle_unreached(from.0);
+        }
         if lacks_it {
             self.planned.insert((now + ASK_AGAIN, from));
         } else {
@@ -126,6 +144,11 @@ impl Spread {
             self.waiting.remove(&from);
             self.confirmed.insert(from);
         }
+    }
+
+    /// The next notice, or else the time at which there may be one.
+    pub(super) fn poll_notice(&mut self, now: Mono) -> Result<Vec<u8>, Mono> {
+        self.notices.poll(now)
     }
 
     /// The next query, or else the time at which there may be one.
@@ -146,4 +169,9 @@ impl Spread {
         }
         Err(Mono::MAX)
     }
+}
+
+fn awaited(waiting: &BTreeMap<Process, Mono>, node: NodeId) -> Option<Process> {
+    let runs = (node, RunId(0))..=(node, RunId(u128::MAX));
+    waiting.range(runs).next().map(|it| *it.0)
 }

@@ -1,14 +1,15 @@
 //! Cluster: the hosts of a trial, the mail between them, and a model of Raft.
 //!
 //! Raft is one committed roster. A voter leads while it understands a majority with working
-//! disks, and the other managers copy the roster from it.
+//! disks, and the other managers copy the roster from it. Queries and requests go through another
+//! voter if a link is cut. The log does not.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dui_core::{Keyring, MemberState, Mono, Now, Role};
+use dui_core::{Acks, EntryKey, Keyring, MemberState, Mono, Now, Role, Write};
 use dui_kv::roster::{Edit, Refused, Roster, World};
 use dui_sim::{Dice, Place, Town};
 
@@ -16,7 +17,7 @@ use crate::certificate::{CannotSign, Certificate};
 use crate::host::round::{Ask, Reply};
 use crate::host::{Follower, Join, Renewer};
 use crate::issuer::Issuer;
-use crate::rollout::{Answer, Edition, Process, Rollout};
+use crate::rollout::{Answer, Edition, NOTICE_KEY, NOTICE_LIFE, Process, Report, Rollout};
 use crate::secrets::Secrets;
 
 /// `heir` restores a backup.
@@ -56,6 +57,10 @@ pub(super) struct Host {
     pub(super) file: Option<Vec<u8>>,
     pub(super) token_list: Option<Vec<u8>>,
     pub(super) has_bad_disk: bool,
+    /// It can call others, but nobody can call its peer port. Gossip passes.
+    pub(super) is_walled: bool,
+    /// It is of a release whose voters pass no query on.
+    pub(super) is_no_proxy: bool,
     /// It never runs again.
     pub(super) is_lost: bool,
 }
@@ -76,6 +81,8 @@ pub(super) struct Node {
     pub(super) token_list: Arc<dui_kv::roster::TokenList>,
     /// The names of the tokens that it accepts.
     pub(super) tokens: BTreeSet<String>,
+    /// The last notice that it has seen.
+    pub(super) notice: Vec<u8>,
     /// A manager has none after a start, until it has heard a leader.
     pub(super) copy: Option<Arc<Roster>>,
 }
@@ -85,6 +92,7 @@ pub(super) struct Term {
     pub(super) rollout: Rollout,
     /// The open queries, by their serial number.
     pub(super) queries: BTreeMap<u64, (Process, Edition)>,
+    pub(super) report: Report,
 }
 
 pub(super) enum Mail {
@@ -96,6 +104,7 @@ pub(super) enum Mail {
     Fetch,
     Query(u64, Edition),
     Answer(u64, Answer),
+    Confirmation(Place, Vec<u8>),
 }
 
 /// A certificate is text here: its two times, and its names.
@@ -186,7 +195,8 @@ impl Cluster {
     }
 
     pub(super) fn reaches(&self, one: Place, other: Place) -> bool {
-        one == other || self.town.world.network.passes(one, other)
+        let network = &self.town.world.network;
+        one == other || network.passes(one, other) && network.passes(other, one)
     }
 
     pub(super) fn shares_keys(&self, one: Place, other: Place) -> bool {
@@ -211,10 +221,47 @@ impl Cluster {
         self.dice.below(100) >= self.loss
     }
 
+    /// Whether `from` can open a stream to `to`.
+    fn calls(&self, from: Place, to: Place) -> bool {
+        self.understands(from, to) && !self.hosts[to].is_walled
+    }
+
+    /// Whether it can do so directly, or through a voter that `helps`.
+    fn has_way(&mut self, from: Place, to: Place, helps: impl Fn(&Host) -> bool) -> bool {
+        let is_between =
+            |it: &Place| helps(&self.hosts[*it]) && self.calls(from, *it) && self.calls(*it, to);
+        from == to
+            || (self.calls(from, to) || self.voters.iter().any(is_between)) && self.gets_through()
+    }
+
     /// Whether a request of this host reaches the leader now.
     pub(super) fn reaches_leader(&mut self, place: Place) -> bool {
         self.leader()
-            .is_some_and(|it| it == place || self.understands(place, it) && self.gets_through())
+            .is_some_and(|it| self.has_way(place, it, |_| true))
+    }
+
+    /// Whether a query gets from one host to the other now.
+    pub(super) fn passes_query(&mut self, from: Place, to: Place) -> bool {
+        self.has_way(from, to, |it| !it.is_no_proxy)
+    }
+
+    /// The notice as this node has it.
+    pub(super) fn notice(&self, place: Place) -> Option<Vec<u8>> {
+        let peer = self.town.world.host(place).peer()?;
+        Some(peer.entry(self.now(place), NOTICE_KEY)?.value().into())
+    }
+
+    /// A wrong clock can make the write fail.
+    pub(super) fn announce(&mut self, place: Place, value: &[u8]) {
+        let write = Write::Put {
+            key: &EntryKey::new(NOTICE_KEY).unwrap(),
+            value,
+            content_type: None,
+            ttl: Some(NOTICE_LIFE),
+        };
+        _ = self
+            .town
+            .with(NAMES[place], |peer, now| peer.write(now, write, Acks::Here));
     }
 
     pub(super) fn complain(&mut self, place: Place, what: &str) {
@@ -287,10 +334,14 @@ impl Cluster {
                     leader,
                     rollout: Rollout::new(true),
                     queries: BTreeMap::new(),
+                    report: Report::default(),
                 });
         }
         for place in 0..WORKERS {
-            if self.reaches_leader(place)
+            if self
+                .leader()
+                .is_some_and(|it| it == place || self.calls(it, place))
+                && self.gets_through()
                 && let Stage::Running(node) = &mut self.hosts[place].stage
             {
                 node.copy = Some(self.roster.clone());

@@ -1,12 +1,13 @@
 //! The simulator: the real machines of this crate, the real roster and real peers, in virtual time.
 //!
 //! `cluster` has the hosts, and a model of Raft. `shell` does the I/O of the machines, as a node
-//! does. `trial` plays faults, ends them, and checks the outcome. `DUI_TRUST_SEEDS=A..B` chooses the
+//! does. `links` cuts hosts from the leader. `trial` plays faults, ends them, and checks the outcome. `DUI_TRUST_SEEDS=A..B` chooses the
 //! seeds.
 
 #![allow(clippy::unwrap_used)]
 
 mod cluster;
+mod links;
 mod prepared;
 mod shell;
 mod stories;
@@ -15,7 +16,7 @@ mod trial;
 use crate::bugs::{Bug, PLANTED};
 
 fn seeds() -> std::ops::Range<u64> {
-    let seeds = std::env::var("DUI_TRUST_SEEDS").unwrap_or("0..40".into());
+    let seeds = std::env::var("DUI_TRUST_SEEDS").unwrap_or("0..50".into());
     let (first, end) = seeds.split_once("..").expect("A..B");
     first.parse::<u64>().unwrap()..end.parse().unwrap()
 }
@@ -40,6 +41,9 @@ fn each_planted_bug_is_found() {
         (Bug::WritesOnce, "has a problem"),
         (Bug::ConfirmsEarly, "confirms what it has not stored"),
         (Bug::CallsFew, "is locked out"),
+        (Bug::OnlyQueries, "accepts other tokens"),
+        (Bug::AnnouncesOnce, "has not confirmed"),
+        (Bug::ConfirmsNotice, "confirms what it has not stored"),
     ] {
         PLANTED.set(Some(bug));
         let finds = |seed: &u64| trial::run(*seed).is_err_and(|it| it.contains(complaint));

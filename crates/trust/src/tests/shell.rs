@@ -7,6 +7,7 @@ use std::time::Duration;
 use dui_core::{Input, Role};
 use dui_kv::roster::{self, Edit, Standing, TokenList};
 use dui_sim::{Place, keys};
+use prost::Message;
 
 use super::cluster::{
     CLIENT_PORT, Cluster, DNS_NAME, Mail, NAMES, Node, Stage, THIEVES, TICK, issuer, secrets,
@@ -17,6 +18,7 @@ use crate::host::renewer::Facts;
 use crate::host::round::{Ask, Cause, Failure, Manager, Reply};
 use crate::host::{Follower, HostFile, Join, Renewer, follower, join, renewer};
 use crate::messages::Credentials;
+use crate::rollout::notice::Confirmation;
 use crate::rollout::{self, Answer, QUERY_TIME};
 use crate::secrets::digest;
 
@@ -106,6 +108,7 @@ impl Cluster {
             certificate: credentials.certificate,
             token_list: Arc::default(),
             tokens: [].into(),
+            notice: Vec::new(),
             copy: None,
         }));
     }
@@ -184,7 +187,13 @@ impl Cluster {
             has_left: false,
         };
         let now = self.now(place).mono;
-        self.running(place).renewer.handle_facts(now, facts);
+        let (me, notice) = (self.town.world.host(place).id, self.notice(place));
+        let node = self.running(place);
+        node.renewer.handle_facts(now, facts);
+        if let Some(notice) = notice.filter(|it| *it != node.notice) {
+            node.follower.handle_notice(now, me, &notice);
+            node.notice = notice;
+        }
     }
 
     fn running(&mut self, place: Place) -> &mut Node {
@@ -268,6 +277,15 @@ impl Cluster {
                     self.send_soon(leader, Mail::Answer(query, Answer::Payload(edition.into())));
                 }
             }
+            follower::Output::Confirm(payload) => {
+                let edition = Confirmation::decode(&payload[..]).unwrap().edition;
+                if !self.has_stored(place, edition.try_into().unwrap()) {
+                    self.complain(place, "confirms what it has not stored");
+                }
+                if let Some(leader) = self.leader().filter(|it| self.passes_query(place, *it)) {
+                    self.send_soon(leader, Mail::Confirmation(place, payload));
+                }
+            }
             follower::Output::WakeAt(_) => return false,
         }
         true
@@ -307,7 +325,7 @@ impl Cluster {
                         .hosts()
                         .iter()
                         .position(|it| it.id == process.0);
-                    if let Some(target) = target.filter(|it| self.reaches_leader(*it)) {
+                    if let Some(target) = target.filter(|it| self.passes_query(leader, *it)) {
                         self.send_soon(target, Mail::Query(query, edition));
                     }
                 }
@@ -318,7 +336,9 @@ impl Cluster {
                 }
                 rollout::Output::Edit(edit) => _ = self.commit(&edit),
                 rollout::Output::Call(addresses) => self.contact(leader, "hosts", addresses),
-                rollout::Output::Look | rollout::Output::Report(_) => {}
+                rollout::Output::Announce(notice) => self.announce(leader, &notice),
+                rollout::Output::Report(report) => term.report = report,
+                rollout::Output::Look => {}
                 rollout::Output::WakeAt(_) => return,
             }
         }
@@ -401,6 +421,12 @@ impl Cluster {
                 let follower = &mut self.running(place).follower;
                 if follower.has_room() {
                     follower.handle_query(now.mono, query, &edition);
+                }
+            }
+            Mail::Confirmation(from, payload) => {
+                if let Some(term) = self.term.as_mut().filter(|it| it.leader == place) {
+                    let from = self.town.world.host(from).id;
+                    term.rollout.handle_confirmation(from, &payload);
                 }
             }
             Mail::Answer(query, answer) => {

@@ -23,6 +23,9 @@ const STORM_TICKS: u64 = 240;
 /// Six minutes. A thief can hold each step of two rotations for 30 s, and meanwhile relay gossip to a
 /// host that has missed the new key. A renewal by age alone takes at least thirty minutes.
 const HEALING_TICKS: u64 = 1_440;
+const TROUBLE_TICKS: u64 = 32;
+/// In 15 s, all have a new token list and the leader knows it. A query alone can take 5 s to fail.
+const NEWS_TICKS: u64 = 60;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Theme {
@@ -36,6 +39,8 @@ enum Theme {
     Crowded,
     /// Half of all requests fail during an expulsion, but no node does.
     Slow,
+    /// The leader cannot call some hosts, and that never ends.
+    Detour,
 }
 
 struct Trial {
@@ -54,10 +59,10 @@ struct Backup {
 }
 
 pub(super) fn run(seed: u64) -> Result<(), String> {
-    use Theme::{Crowded, Named, Restored, Slow, Unnamed};
+    use Theme::{Crowded, Detour, Named, Restored, Slow, Unnamed};
     let theme = [
-        Named, Unnamed, Restored, Named, Unnamed, Restored, Crowded, Slow,
-    ][seed as usize % 8];
+        Named, Unnamed, Restored, Named, Unnamed, Restored, Crowded, Slow, Detour, Detour,
+    ][seed as usize % 10];
     let mut trial = Trial {
         cluster: Cluster::new(seed),
         theme,
@@ -69,6 +74,7 @@ pub(super) fn run(seed: u64) -> Result<(), String> {
     let played = match theme {
         Slow => trial.slow(),
         Crowded => trial.crowded(),
+        Detour => trial.detour(),
         Named | Unnamed | Restored => trial.stormy(),
     };
     played.map_err(|why| format!("{theme:?}: {why}"))
@@ -82,6 +88,11 @@ impl Trial {
     fn slow(&mut self) -> Result<(), String> {
         self.heal()?;
         self.cluster.loss = 20;
+        self.expel_without_a_break()?;
+        self.heal()
+    }
+
+    fn expel_without_a_break(&mut self) -> Result<(), String> {
         self.unwanted.insert(THIEVES);
         self.expel();
         for _ in 0..HEALING_TICKS {
@@ -98,7 +109,31 @@ impl Trial {
                 return Err("two live nodes have lost contact".into());
             }
         }
-        self.heal()
+        Ok(())
+    }
+
+    fn detour(&mut self) -> Result<(), String> {
+        // In half of the trials, the last workers join when their links are cut already.
+        let late = NAMES.len() - 3 * self.cluster.dice.below(2) as usize..NAMES.len();
+        late.clone()
+            .for_each(|it| self.cluster.hosts[it].is_lost = true);
+        self.heal()?;
+        self.cluster.cut_from_leader();
+        late.for_each(|it| self.cluster.hosts[it].is_lost = false);
+        self.settle(HEALING_TICKS)?;
+        for round in 0..4 {
+            self.change_token(format!("token-{}", round % 2));
+            // For a while, requests get lost, and a worker replaces each notice.
+            for _ in 0..self.cluster.dice.below(2) * TROUBLE_TICKS {
+                self.cluster.loss = 40;
+                self.cluster.forge_notice(THIEVES + 1);
+                self.tick()?;
+            }
+            self.cluster.loss = 0;
+            self.settle(NEWS_TICKS)?;
+        }
+        self.expel_without_a_break()?;
+        self.settle(HEALING_TICKS)
     }
 
     fn crowded(&mut self) -> Result<(), String> {
@@ -238,7 +273,9 @@ impl Trial {
             ..Invitation::default()
         };
         cluster.commit(&Edit::Invite(invitation)).unwrap().unwrap();
-        cluster.join(place, secret, leader, is_named);
+        let mut managers = [leader].into_iter().chain(cluster.voters.clone());
+        let via = managers.find(|it| cluster.reaches(place, *it));
+        cluster.join(place, secret, via.unwrap_or(leader), is_named);
     }
 
     fn expel(&mut self) {
@@ -290,6 +327,11 @@ impl Trial {
                 places.for_each(|it| _ = cluster.town.set_clock_ahead(NAMES[it], ahead_ms));
             }
             38..42 => self.change_token(format!("token-{place}")),
+            42 => {
+                _ = cluster
+                    .town
+                    .cut_one_way(NAMES[cluster.leader().unwrap_or(0)], NAMES[place])
+            }
             _ => {}
         }
     }
@@ -340,8 +382,13 @@ impl Trial {
             self.cluster.hosts[place].has_bad_disk = false;
             self.cluster.town.set_clock_ahead(name, 0);
         }
+        self.settle(HEALING_TICKS)
+    }
+
+    /// Waits at most so many ticks until all is well.
+    fn settle(&mut self, ticks: u64) -> Result<(), String> {
         let mut verdict = Ok(());
-        for tick in 0..HEALING_TICKS {
+        for tick in 0..ticks {
             for place in 0..NAMES.len() {
                 // An operator gives no new line to a thief.
                 if !self.unwanted.contains(&place) || self.cluster.hosts[place].file.is_some() {
@@ -379,7 +426,7 @@ impl Trial {
                 return Err(named(place, "has the new key"));
             }
         }
-        for check in [Self::is_member, Self::is_current] {
+        for check in [Self::is_member, Self::is_current, Self::is_confirmed] {
             for place in &members {
                 check(self, *place, &members).map_err(|why| named(*place, why))?;
             }
@@ -414,13 +461,24 @@ impl Trial {
 
     fn is_member(&self, place: Place, members: &[Place]) -> Result<(), &'static str> {
         let cluster = &self.cluster;
-        if cluster.leader().is_none() || !members.iter().all(|it| cluster.understands(place, *it)) {
+        let is_near =
+            |it: &Place| cluster.believes_in(place, *it) && cluster.shares_keys(place, *it);
+        if cluster.leader().is_none() || !members.iter().all(is_near) {
             return Err("is locked out");
         }
         let alive = BTreeSet::from_iter(cluster.town.alive(NAMES[place]));
         match alive == members.iter().map(|it| NAMES[*it].into()).collect() {
             true => Ok(()),
             false => Err("lists a host that is gone"),
+        }
+    }
+
+    fn is_confirmed(&self, place: Place, _: &[Place]) -> Result<(), &'static str> {
+        let report = &self.cluster.term.as_ref().ok_or("is locked out")?.report;
+        let is_awaited = report.progress.waiting.iter().any(|it| it == NAMES[place]);
+        match is_awaited || report.edition != self.cluster.roster.token_list().edition() {
+            true => Err("has not confirmed the token list"),
+            false => Ok(()),
         }
     }
 

@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
-use dui_core::NodeId;
-use dui_trust::rollout::{Answer, Edition, Output, Process, QUERY, QUERY_TIME, Rollout};
+use dui_core::{Acks, EntryKey, NodeId};
+use dui_trust::rollout::{
+    Answer, CONFIRMATION_QUERY, Edition, NOTICE_KEY, NOTICE_LIFE, Output, Process, QUERY,
+    QUERY_TIME, Rollout,
+};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -12,10 +15,11 @@ use crate::clock;
 use crate::consistent::Place;
 use crate::handle::Handle;
 use crate::health::Duty;
-use crate::query::NoAnswer;
+use crate::query::{NoAnswer, Queries};
+use crate::shared::SharedWrite;
 
 /// A hanging disk must not hold the new key up.
-const FORGET_MAX: Duration = Duration::from_secs(1);
+const DISK_MAX: Duration = Duration::from_secs(1);
 /// A failed edit that is not tried again within this time is no longer needed.
 const EDIT_AGAIN: Duration = Duration::from_secs(8);
 /// The name under which discovery lists the addresses that the leader calls.
@@ -23,14 +27,15 @@ const PROVIDER: &str = "hosts";
 
 /// Runs on a manager until the node stops.
 pub(crate) async fn roll_out(node: Handle, duty: Duty, me: NodeId) {
+    let mut confirmations = node.answer_queries(Some(CONFIRMATION_QUERY.into()));
     loop {
         node.managers.replica.leader(Some(me)).await;
-        lead(&node, &duty).await;
+        lead(&node, &duty, &mut confirmations).await;
         duty.rest();
     }
 }
 
-async fn lead(node: &Handle, duty: &Duty) {
+async fn lead(node: &Handle, duty: &Duty, confirmations: &mut Queries) {
     let (mut rollout, spread) = (Rollout::new(node.kit.is_enrolled), &node.service.spread);
     let (mut queries, mut queried) = (JoinSet::new(), Edition::default());
     let (mut is_calling, mut edited) = (false, clock::mono());
@@ -57,7 +62,8 @@ async fn lead(node: &Handle, duty: &Duty) {
                 }
                 queries.spawn(query(node.clone(), process, edition));
             }
-            Output::Forget(id) => _ = timeout(FORGET_MAX, node.forget(id, true)).await,
+            Output::Announce(notice) => announce(node, notice).await,
+            Output::Forget(id) => _ = timeout(DISK_MAX, node.forget(id, true)).await,
             Output::Edit(edit) => {
                 duty.report(&node.service().roster(Some(edit), Wish::TokenList).await);
                 edited = clock::mono();
@@ -79,6 +85,7 @@ async fn lead(node: &Handle, duty: &Duty) {
                 }
                 () = spread.changed.notified() => rollout.handle_roster_changed(),
                 () = sleep(at.saturating_sub(clock::mono())) => {}
+                Some(it) = confirmations.next() => rollout.handle_confirmation(it.from, &it.payload),
             },
         }
     }
@@ -86,6 +93,17 @@ async fn lead(node: &Handle, duty: &Duty) {
     if is_calling {
         node.contact(PROVIDER, Vec::new()).await;
     }
+}
+
+/// If the write fails, the next notice makes up for it.
+async fn announce(node: &Handle, value: Vec<u8>) {
+    let write = SharedWrite::Put {
+        key: EntryKey::new(NOTICE_KEY).expect("it is a key"),
+        value,
+        content_type: None,
+        ttl: Some(NOTICE_LIFE),
+    };
+    _ = timeout(DISK_MAX, node.write(vec![write], Acks::Here, DISK_MAX)).await;
 }
 
 async fn query(node: Handle, process: Process, edition: Edition) -> (Process, Answer) {
