@@ -9,7 +9,8 @@ use std::time::Duration;
 use dui_core::mutex::lock;
 use dui_core::{LeaderNews, Member, NodeId};
 use dui_managers::ids::ClusterId;
-use dui_managers::manager::{Input, Manager, Order, Reply};
+use dui_managers::join::Observed;
+use dui_managers::manager::{Input, Manager, Order, Reply, Route};
 use dui_managers::rpc::{ManagerStatus, Request};
 use dui_managers::standing::Standing;
 use dui_managers::state::{View, ViewMember};
@@ -134,6 +135,8 @@ pub(crate) struct ManagersState {
     /// `true` if there is a leader according to gossip, but this manager's own Raft status
     /// contradicts the gossip, or this node does not follow that cluster.
     pub(super) doubt: AtomicBool,
+    /// The leader whose log does not reach this voter, while requests reach it on a detour.
+    detour: Mutex<Option<NodeId>>,
     /// What the manager has found out about copies of its cluster.
     copies: Mutex<Copies>,
     pub(super) site: OnceLock<Site>,
@@ -160,6 +163,7 @@ impl ManagersState {
             view_history: Mutex::default(),
             why: Mutex::default(),
             doubt: AtomicBool::new(false),
+            detour: Mutex::default(),
             copies: Mutex::default(),
             site: OnceLock::new(),
             holds_version: AtomicBool::new(false),
@@ -212,11 +216,36 @@ impl ManagersState {
         let _ = tokio::time::timeout(limit, self.request(ManagerRequest::Depart)).await;
     }
 
+    /// While a voter has a detour to this leader, it serves its clients as a worker does. Its own
+    /// copy only gets older, and after a restart its log names no leader.
+    pub(crate) async fn note_detour(&self, leader: Option<NodeId>) {
+        if std::mem::replace(&mut *lock(&self.detour), leader) != leader {
+            // Sending fails only if the manager's main task has ended.
+            let _ = self.messages.send(Message::Input(Input::Time)).await;
+        }
+    }
+
+    /// What a worker would see, if this voter is on a detour. `route` is that of its manager.
+    pub(super) fn seen_on_detour(&self, route: Option<Route>, observed: &Observed) -> Option<Seen> {
+        let (own, told) = (route?, Route::of(observed.news.as_ref()?));
+        let is_current = own.cluster == told.cluster
+            && own.term <= told.term
+            && told.leader.is_some_and(|it| observed.is_here(it));
+        (is_current && told.leader == *lock(&self.detour)).then(|| Seen::of(Some(told), observed))
+    }
+
     /// Publishes the current state of `manager` to the other parts of the node. `is_trusted` says
     /// whether this node follows the cluster in its leader news.
-    pub(super) fn show(&self, manager: &Manager, seen: Seen, is_trusted: bool) {
-        self.replica.see(seen.with(manager), self.group());
-        let doubt = manager.doubts() || !is_trusted;
+    pub(super) fn show(
+        &self,
+        manager: &Manager,
+        (seen, on_detour): (Seen, Option<Seen>),
+        is_trusted: bool,
+    ) {
+        let on_detour = on_detour.filter(|_| is_trusted);
+        self.replica
+            .see(on_detour.unwrap_or(seen.with(manager)), self.group());
+        let doubt = (manager.doubts() && on_detour.is_none()) || !is_trusted;
         self.doubt.store(doubt, Ordering::Relaxed);
         *lock(&self.copies) = Copies {
             rivalry: manager.rivalry().map(Into::into),

@@ -224,7 +224,9 @@ impl Runner {
         let mut next = Some(input);
         while let Some(input) = next.take() {
             let facts = self.facts(&input).await;
-            let seen = Seen::of(self.manager.route(&facts), &facts.observed);
+            let route = self.manager.route(&facts);
+            let on_detour = self.managers.seen_on_detour(route, &facts.observed);
+            let seen = (Seen::of(route, &facts.observed), on_detour);
             let is_trusted = self.manager.trusts(&facts);
             self.manager.handle(self.now(), facts, input);
             self.managers.show(&self.manager, seen, is_trusted);
