@@ -1,4 +1,4 @@
-//! Fetch: gets the token list from the leader, or else from a voter that asks the leader.
+//! Fetch: gets the token list from the leader, or from a voter that asks the leader.
 //!
 //! A relay has places for a few dozen nodes, but every host needs the list. A voter reads it as
 //! linearizably as the host would, so an answer never brings a revoked token back.
@@ -22,7 +22,9 @@ use crate::service::error::Error;
 
 /// An empty message in field 44.
 const REQUEST: [u8; 3] = [0xe2, 0x02, 0x00];
-/// The head start of the leader, and of each voter on the next.
+/// So many voters are asked before a link to the leader is opened.
+const VOTERS_FIRST: usize = 2;
+/// The head start of each manager on the next.
 const STAGGER: Duration = Duration::from_millis(300);
 
 #[derive(Clone, PartialEq, Message)]
@@ -36,15 +38,21 @@ impl Service {
     /// The present token list. `None` if no manager has answered.
     #[doc(hidden)]
     pub async fn token_list(&self) -> Option<TokenList> {
-        let mut voters = match self.replica().place() {
-            Some(Place::There(leader)) => self.node().other_voters(Some(leader)).await,
-            _ => Vec::new(),
+        let Some(Place::There(leader)) = self.replica().place() else {
+            return self.list_of_leader().await.ok();
         };
+        let mut voters = self.node().other_voters(Some(leader)).await;
         let first = getrandom::u32().unwrap_or_default() as usize % voters.len().max(1);
         voters.rotate_left(first);
-        let others = Vec::from_iter(voters.into_iter().map(|it| self.list_of_voter(it).boxed()));
-        let found = first_success(STAGGER, self.list_of_leader().boxed(), others);
-        found.await.ok()
+        let mut tries = Vec::from_iter(voters.into_iter().map(|it| self.list_of_voter(it).boxed()));
+        // A link that fails starts a search for a relay. Thousands of idle workers must not all search.
+        let has_link = self.state().links.open(leader, self.priority).is_some();
+        let before = match has_link || self.consistent.has_copy() {
+            true => 0,
+            false => VOTERS_FIRST.min(tries.len()),
+        };
+        tries.insert(before, self.list_of_leader().boxed());
+        first_success(STAGGER, tries.remove(0), tries).await.ok()
     }
 
     async fn list_of_leader(&self) -> Result<TokenList, ()> {
