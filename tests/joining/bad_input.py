@@ -50,16 +50,16 @@ class BadInput(Story):
                 self.cannot_join(f"{cause}.*dui invite", host, token)
         self.cannot_join("only be a worker.*dui invite --role", host, good, "--role", "manager")
         self.serve(town.run(host, "join", good))
-        self.assertEqual(len(town.report(manager.host, "invite", "hosts")["hosts"]), 3)
+        self.assertEqual(len(town.report(manager.host, "invite", "hosts")["hosts"]), len(town.live))
 
     def test_many_wrong_tokens_fill_no_log_and_keep_no_host_out(self) -> None:
         (manager,) = self.begin(workers=0)
-        town, host = self.town, self.host()
+        town, host, leader = self.town, self.host(), self.town.settle()
         revoked = town.report(manager.host, "invite")
         town.dui(manager.host, "invite", "revoke", revoked["id"])
 
         def sizes() -> tuple[int, int]:
-            return manager.logged().count("\n"), town.report(manager.host, "managers")["managers"][0]["matched"]
+            return manager.logged().count("\n"), town.report(leader.host, "managers")["managers"][0]["matched"]
 
         before = sizes()
         for number in range(WRONG_TOKENS):

@@ -28,7 +28,7 @@ class Costs(Story):
         self.assertLess(self.rumors(workers) - before, WORKERS)
 
         (new,) = town.keys(manager.host) - {old}
-        expected = {node.id: [new] for node in (manager, *workers)} | {away.id: None}
+        expected = {node.id: [new] for node in town.live if node is not stolen} | {away.id: None}
         for node in manager, workers[0]:
             town.until(f"the keys at {node.name}", lambda node=node: self.keys(node) == expected)
         self.assertEqual(town.dui(manager.host, "list", "dui/keys/", "--keys-only"), "")

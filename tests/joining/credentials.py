@@ -83,8 +83,9 @@ class Credentials(Story):
         boot.write_text("another")
         script = f'mount --bind {boot} /proc/sys/kernel/random/boot_id && exec "$@"'
         worker = town.run(worker.host, *worker.words, env=["unshare", "--mount", "sh", "-c", script, "sh"])
-        town.logs(manager, "session_ended")
-        self.assertEqual([(it["session"], it["reason"]) for it in manager.events("session_ended")],
+        leader = town.settle()
+        town.logs(leader, "session_ended")
+        self.assertEqual([(it["session"], it["reason"]) for it in leader.events("session_ended")],
                          [(session, "its host has rebooted")])
         town.until("it is listed", lambda: town.report(manager.host, "services", "web")["instances"])
         town.dui(manager.host, "expel", worker.id)

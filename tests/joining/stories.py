@@ -17,6 +17,7 @@ from tests.joining.boots import Boots  # noqa: F401
 from tests.joining.clocks import Clocks  # noqa: F401
 from tests.joining.costs import Costs  # noqa: F401
 from tests.joining.credentials import Credentials  # noqa: F401
+from tests.joining.detours import Detours  # noqa: F401
 from tests.joining.jobs import Jobs  # noqa: F401
 from tests.joining.offsite import Offsite  # noqa: F401
 from tests.joining.prepared import Prepared  # noqa: F401
@@ -93,7 +94,7 @@ class Hosts(Story):
         self.assertRegex(self.town.dui(manager.host, "rights"), "role +admin")
         self.town.dui(manager.host, "put", "secret", "1", "--consistent")
         for command in "status", "members", "leader", "managers":
-            self.assertIn(manager.name, self.town.dui(worker.host, command))
+            self.assertIn(self.town.settle().name, self.town.dui(worker.host, command))
         self.town.dui(worker.host, "service", "register", "db", "--port", 5432)
         for node in manager, worker:
             self.town.until("the service", lambda node=node: "db" in self.town.dui(node.host, "services"))

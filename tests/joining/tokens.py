@@ -28,11 +28,12 @@ class Tokens(Story):
             return all("hello" in out.read_text() for _, out in watches)
 
         town.until("the watches are open", are_open)
-        far.host.nft(("input", f"ip saddr {{ {manager.host.ip}, {worker.host.ip} }} drop"))
+        others = [node for node in town.live if node is not far]
+        far.host.nft(("input", f"ip saddr {{ {', '.join(node.host.ip for node in others)} }} drop"))
         done = town.attempt(manager.host, "token", "revoke", "app")
         self.assertIn(far.name, done.stdout + done.stderr)
         self.assertNotIn(worker.name, done.stdout + done.stderr)
-        self.assertEqual([town.status(node.host, town.token) for node in town.live], [401, 401, 200])
+        self.assertEqual([town.status(node.host, town.token) for node in (*others, far)], [401] * len(others) + [200])
         for process, out in watches:
             self.assertTrue(process.wait(joined.PATIENCE), out.read_text())
             self.assertIn("token", out.read_text())
