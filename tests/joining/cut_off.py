@@ -207,10 +207,16 @@ def crowd(show):
     all_answer(401)
     took = time.monotonic() - began
     show.must(took < detours.SOON_S, f"{CROWD} cut workers refuse a revoked token in {took:.1f} s")
-    began, old = time.monotonic(), town.keys()
+    began, (old,) = time.monotonic(), town.keys()
     town.expel(workers[-1])
-    took, new = time.monotonic() - began, town.keys()
-    show.must(len(new) == 1 and all(new) and new != old, f"after an expulsion, all have the new key in {took:.1f} s")
+    show.say(f"     an expulsion takes {time.monotonic() - began:.1f} s")
+
+    def have_one_new_key():
+        # On a busy machine, some answers come too late for one `dui keys`.
+        lists = town.keys()
+        return len(lists) == 1 and lists.isdisjoint({old, ()})
+
+    show.must(net.wait_for("all have the new key", have_one_new_key, joined.PATIENCE), "all have the new key")
     show.end_processes()
 
 

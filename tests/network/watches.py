@@ -1,5 +1,6 @@
 """Tests that no watch and no waiting client goes stale in silence, on hosts made of namespaces."""
 
+import base64
 import json
 import shutil
 import signal
@@ -87,15 +88,26 @@ class Watches(Story):
         cut_off = [self.follower, self.worker]
         streams = {node: self.streams(node) for node in cut_off}
         watch = self.says(self.dui([*cut_off, self.third], "watch", "--consistent", "t", "--json"), "progress")
-        net.partition([node.host for node in cut_off], [self.leader.host], table=self.bridge)
-        # Any voter that follows the leader could serve the watches of the worker.
-        net.partition([self.worker.host], [self.third.host], table=self.bridge)
+        # Any voter that follows the leader could serve their watches.
+        net.partition([node.host for node in cut_off], [self.leader.host, self.third.host], table=self.bridge)
         self.leader.put("/v1/consistent/t", b"second")
         self.says(watch, "second")
         self.leader.put("/v1/consistent/t", b"third")
         events = [json.loads(line) for line in self.says(watch, "third").text().splitlines()]
         self.assertEqual([event["data"]["entry"]["value"] for event in events[1:]], ["second", "third"])
         self.all_end(streams)
+        net.heal(self.bridge)
+
+    def test_a_voter_that_is_cut_only_from_the_leader_leaves_no_stream_silent(self):
+        streams = {kind: client for kind, (client, _) in self.streams(self.follower).items()}
+        net.partition([self.follower.host], [self.leader.host], table=self.bridge)
+        self.leader.put("/v1/consistent/t", b"second")
+        self.says(streams["etcdctl"], "second")
+        for kind, value in ("events", "second"), ("gateway", base64.b64encode(b"second").decode()):
+            self.eventually(f"{kind} ends or goes on", lambda it=streams[kind], value=value: (
+                it.wait(0) is not None or value in it.text()), PATIENCE_S)
+        self.leader.put("/v1/consistent/t", b"third")
+        self.says(streams["etcdctl"], "third")
         net.heal(self.bridge)
 
     def test_a_leader_without_a_majority_ends_its_streams_and_those_of_workers(self):
