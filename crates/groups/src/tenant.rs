@@ -39,16 +39,7 @@ const SYNCS_MAX: u32 = 6;
 
 pub(crate) async fn happen(world: &Arc<World>) -> Result<(), Broken> {
     let voters = Vec::from_iter(seat_voters(world).await?);
-    let leader = world
-        .leader()
-        .ok_or_else(|| broken("recovery", "no leader".into()))?;
-    let grant = LeaseGrantRequest {
-        ttl: TTL.as_secs() as i64,
-        id: LEASE,
-    };
-    let granted = Instant::now();
-    let written = leader.write(Change::Grant(grant)).await;
-    written.map_err(|it| broken("recovery", format!("no lease: {it:?}")))?;
+    let (leader, granted) = grant(world).await?;
     let played = match world.below(4) {
         0 => renew_late(world, &leader, granted).await,
         1 => pass_a_flood(world, &leader).await,
@@ -56,6 +47,27 @@ pub(crate) async fn happen(world: &Arc<World>) -> Result<(), Broken> {
     };
     world.end_trouble();
     played
+}
+
+/// Returns the leader that has granted the lease, and when it was asked.
+async fn grant(world: &World) -> Result<(Arc<Process>, Instant), Broken> {
+    let grant = Change::Grant(LeaseGrantRequest {
+        ttl: TTL.as_secs() as i64,
+        id: LEASE,
+    });
+    let granting = async {
+        loop {
+            let asked = Instant::now();
+            if let Some(leader) = world.leader()
+                && leader.write(grant.clone()).await.is_ok()
+            {
+                return (leader, asked);
+            }
+            world.wait(RETURN_MS / 10).await;
+        }
+    };
+    let granted = timeout(TTL, granting).await;
+    granted.map_err(|_| broken("recovery", "the tenant gets no lease".into()))
 }
 
 async fn outlast_an_outage(
