@@ -18,7 +18,7 @@ pub(crate) use desk::Desk;
 pub use desk::Query;
 pub(crate) use proxy::ProxyService;
 pub(crate) use service::QueryService;
-pub(crate) use wire::harmless;
+pub(crate) use wire::with_fallback_query;
 
 /// The maximum payload size of a query or an answer, in bytes.
 pub const QUERY_BYTES_MAX: usize = 8 << 10;

@@ -1,7 +1,7 @@
 //! Proxy: a voter asks a member on behalf of a node that cannot reach that member.
 //!
 //! ```text
-//!   node ── errand ──▶ voter ── query or echo ──▶ member
+//!   node ── call   ──▶ voter ── query or echo ──▶ member
 //!   node ◀── result ── voter ◀──── answer ─────── member
 //! ```
 //!
@@ -25,19 +25,19 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::QUERY_TIME_MAX;
-use super::wire::{Question, harmless};
-use crate::rpc::{Caller, Line, RpcClient, Service, first_success};
+use super::wire::{Question, with_fallback_query};
+use crate::rpc::{Caller, RpcClient, Service, Traffic, first_success};
 
 /// Each way has this head start on the next one. So a network that works costs the voters nothing.
 const STAGGER: Duration = Duration::from_millis(200);
 /// How long a voter tries to reach a member, or waits for its echo.
 const TRY_MAX: Duration = Duration::from_secs(2);
-/// How many errands of workers a voter runs at a time. They must not crowd out those of the leader.
+/// How many proxy calls of workers a voter runs at a time. They must not crowd out those of the leader.
 const WORKERS_MAX: usize = 256;
 
 /// Without a member, it only tests the connection. Without a query or an echo, it tests the way.
 #[derive(Clone, PartialEq, Message)]
-struct Errand {
+struct ProxyCall {
     #[prost(bytes = "vec", tag = "1")]
     member: Vec<u8>,
     #[prost(bytes = "vec", optional, tag = "2")]
@@ -49,17 +49,17 @@ struct Errand {
 #[derive(Clone, PartialEq, Message)]
 struct Request {
     #[prost(message, optional, tag = "43")]
-    errand: Option<Errand>,
+    call: Option<ProxyCall>,
 }
 
 #[derive(Clone, PartialEq, Message)]
 struct Response {
-    /// `None` if the errand has failed, or the voter is of an older release.
+    /// `None` if the proxy call has failed, or the voter is of an older release.
     #[prost(bytes = "vec", optional, tag = "43")]
     result: Option<Vec<u8>>,
 }
 
-impl Errand {
+impl ProxyCall {
     fn to(member: NodeId) -> Self {
         Self {
             member: member.to_bytes().into(),
@@ -68,7 +68,7 @@ impl Errand {
     }
 
     fn into_request(self) -> Vec<u8> {
-        harmless(&Request { errand: Some(self) }.encode_to_vec())
+        with_fallback_query(&Request { call: Some(self) }.encode_to_vec())
     }
 }
 
@@ -82,7 +82,7 @@ impl RpcClient {
     ) -> Result<Option<NodeId>, Unreached> {
         let direct = async { self.reach(member).await.map(|()| None) };
         let proxies = in_order(member, voters).map(|voter| {
-            let trying = self.send_errand(voter, Errand::to(member), 2 * TRY_MAX);
+            let trying = self.call_proxy(voter, ProxyCall::to(member), 2 * TRY_MAX);
             trying.map(move |it| it.map(|_| Some(voter))).boxed()
         });
         first_success(STAGGER, direct.boxed(), proxies).await
@@ -95,11 +95,11 @@ impl RpcClient {
         question: &Question,
         limit: Duration,
     ) -> Result<Vec<u8>, Unreached> {
-        let errand = Errand {
+        let call = ProxyCall {
             query: Some(question.encode()),
-            ..Errand::to(member)
+            ..ProxyCall::to(member)
         };
-        self.send_errand(voter, errand, limit).await
+        self.call_proxy(voter, call, limit).await
     }
 
     /// Has one of the voters send an echo with this request, which may then arrive several times.
@@ -110,27 +110,28 @@ impl RpcClient {
         request: &[u8],
     ) -> Option<Vec<u8>> {
         let mut tries = in_order(member, voters).map(|voter| {
-            let errand = Errand {
+            let call = ProxyCall {
                 echo: Some(request.into()),
-                ..Errand::to(member)
+                ..ProxyCall::to(member)
             };
-            self.send_errand(voter, errand, TRY_MAX).boxed()
+            self.call_proxy(voter, call, TRY_MAX).boxed()
         });
         first_success(STAGGER, tries.next()?, tries).await.ok()
     }
 
     async fn reach(&self, member: NodeId) -> Result<(), Unreached> {
-        let ping = Errand::default().into_request();
-        self.test(member, Line::Lane(Lane::Program), &ping).await
+        let ping = ProxyCall::default().into_request();
+        self.ensure_connection(member, Traffic::Lane(Lane::Program), &ping)
+            .await
     }
 
-    async fn send_errand(
+    async fn call_proxy(
         &self,
         voter: NodeId,
-        errand: Errand,
+        call: ProxyCall,
         limit: Duration,
     ) -> Result<Vec<u8>, Unreached> {
-        let response = self.call_on(voter, Line::Proxy, errand.into_request(), limit);
+        let response = self.call_on(voter, Traffic::Proxy, call.into_request(), limit);
         let result = Response::decode(&response.await?[..]).ok();
         let result = result.and_then(|it| it.result);
         result.ok_or_else(|| Unreached(format!("the voter {voter} gets no answer from it")))
@@ -145,12 +146,12 @@ fn in_order(member: NodeId, voters: &[NodeId]) -> impl Iterator<Item = NodeId> +
     voters.into_iter()
 }
 
-/// Runs errands, and passes all other requests to another service.
+/// Runs proxy calls, and passes all other requests to another service.
 pub(crate) struct ProxyService<S> {
     /// `None` on a worker.
     rpc: Option<RpcClient>,
     places: Arc<Semaphore>,
-    /// The beginning of each errand. Raft's requests pass here too, and are not decoded.
+    /// The beginning of each proxy call. Raft's requests pass here too, and are not decoded.
     head: Vec<u8>,
     rest: S,
 }
@@ -161,7 +162,7 @@ impl<S> ProxyService<S> {
         Self {
             rpc,
             places,
-            head: harmless(&[]),
+            head: with_fallback_query(&[]),
             rest,
         }
     }
@@ -174,7 +175,7 @@ impl<S: Service> Service for ProxyService<S> {
         request: Bytes,
     ) -> Pin<Box<dyn Future<Output = Option<Vec<u8>>> + Send>> {
         let fields = request.strip_prefix(&self.head[..]);
-        let Some(errand) = fields.and_then(|it| Request::decode(it).ok()?.errand) else {
+        let Some(call) = fields.and_then(|it| Request::decode(it).ok()?.call) else {
             return self.rest.answer(from, request);
         };
         let (rpc, places) = (self.rpc.clone(), self.places.clone());
@@ -184,7 +185,7 @@ impl<S: Service> Service for ProxyService<S> {
                     true => None,
                     false => Some(places.try_acquire().ok()?),
                 };
-                run(&rpc?, from.id, errand).await
+                run(&rpc?, from.id, call).await
             };
             let result = running.await;
             Some(Response { result }.encode_to_vec())
@@ -194,9 +195,9 @@ impl<S: Service> Service for ProxyService<S> {
 
 /// The voter's connections carry its proof, which it must not lend. So it passes on only what it has
 /// read as a query and written anew, or an echo, which has no proof.
-async fn run(rpc: &RpcClient, from: NodeId, errand: Errand) -> Option<Vec<u8>> {
-    let member = NodeId::from_slice(&errand.member)?;
-    match (errand.query, errand.echo) {
+async fn run(rpc: &RpcClient, from: NodeId, call: ProxyCall) -> Option<Vec<u8>> {
+    let member = NodeId::from_slice(&call.member)?;
+    match (call.query, call.echo) {
         (Some(query), _) => {
             let question = Question {
                 from,
@@ -223,8 +224,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_older_voter_takes_an_errand_for_a_query_of_its_url_and_counts_as_no_way() {
-        let request = Errand::to(NodeId(2)).into_request();
+    fn an_older_voter_takes_a_proxy_call_for_a_query_of_its_url_and_counts_as_no_way() {
+        let request = ProxyCall::to(NodeId(2)).into_request();
         // These bytes are the wire format, so they must not change.
         let golden = [&[0xda, 0x02, 18, 0x0a, 16][..], &NodeId(2).to_bytes()].concat();
         assert!(request.ends_with(&golden));

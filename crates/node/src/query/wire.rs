@@ -97,7 +97,7 @@ impl Question {
 
 /// A request with these further fields, which an older node takes for a query that needs no answer.
 /// Without the query, it would count the request as that of a manager without a proof.
-pub(crate) fn harmless(fields: &[u8]) -> Vec<u8> {
+pub(crate) fn with_fallback_query(fields: &[u8]) -> Vec<u8> {
     let query = Some(Asked {
         name: CLIENT_URL_QUERY.into(),
         ..Asked::default()

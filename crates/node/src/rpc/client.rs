@@ -24,12 +24,12 @@ use super::silence::Standing;
 use super::{Hello, Kind};
 use crate::streams::{Sealing, Tunnel, Unsecured, connect, hear, say};
 
-/// After this time without an answer, [`RpcClient::test`] gives up an open connection.
+/// After this time without an answer, [`RpcClient::ensure_connection`] gives up an open connection.
 const PING_MAX: Duration = Duration::from_millis(500);
 
-/// One of the connections to a node.
+/// Each kind of traffic to a node has a connection of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Line {
+pub(crate) enum Traffic {
     Lane(Lane),
     /// To a voter that asks others for this node. Such requests are slow, and must not delay Raft.
     Proxy,
@@ -46,7 +46,7 @@ pub(super) struct Shared {
     budget: Budget,
     /// The address of this node. It is the source address of outgoing connections.
     bound: watch::Receiver<SocketAddr>,
-    slots: Mutex<HashMap<(NodeId, Line), Slot>>,
+    slots: Mutex<HashMap<(NodeId, Traffic), Slot>>,
     made: AtomicU64,
     /// The node's runtime. Connections live there, because the runtime of a caller may end.
     runtime: Handle,
@@ -153,14 +153,14 @@ impl RpcClient {
     pub(crate) fn call_on(
         &self,
         to: NodeId,
-        line: Line,
+        traffic: Traffic,
         call: Vec<u8>,
         limit: Duration,
     ) -> ResponseFuture {
         self.0.made.fetch_add(1, Ordering::Relaxed);
         let calls = self.clone();
         Box::pin(async move {
-            let asked = timeout(limit, calls.ask(to, line, call)).await;
+            let asked = timeout(limit, calls.ask(to, traffic, call)).await;
             asked
                 .unwrap_or_else(|_| Err(Unreached(format!("no answer from {to} within {limit:?}"))))
         })
@@ -168,8 +168,13 @@ impl RpcClient {
 
     /// Makes sure that the next request has a connection that has just worked. An open one may be
     /// older than a cut, so it must answer `ping`. Otherwise a new one replaces it.
-    pub(crate) async fn test(&self, to: NodeId, line: Line, ping: &[u8]) -> Result<(), Unreached> {
-        let slot = self.slot(to, line);
+    pub(crate) async fn ensure_connection(
+        &self,
+        to: NodeId,
+        traffic: Traffic,
+        ping: &[u8],
+    ) -> Result<(), Unreached> {
+        let slot = self.slot(to, traffic);
         let open = slot.lock().await.as_ref().map(|it| it.connection.clone());
         if let Some(open) = open.filter(|it| it.standing() != Standing::Ended) {
             if let Ok(Ok(_)) = timeout(PING_MAX, open.ask(ping)).await {
@@ -177,18 +182,21 @@ impl RpcClient {
             }
             slot.lock().await.take_if(|it| it.connection.is(&open));
         }
-        self.connection(&slot, to, line).await.map(drop)
+        self.connection(&slot, to, traffic).await.map(drop)
     }
 
-    fn slot(&self, to: NodeId, line: Line) -> Slot {
-        lock(&self.0.slots).entry((to, line)).or_default().clone()
+    fn slot(&self, to: NodeId, traffic: Traffic) -> Slot {
+        lock(&self.0.slots)
+            .entry((to, traffic))
+            .or_default()
+            .clone()
     }
 
-    async fn ask(self, to: NodeId, line: Line, call: Vec<u8>) -> Result<Vec<u8>, Unreached> {
-        let slot = self.slot(to, line);
+    async fn ask(self, to: NodeId, traffic: Traffic, call: Vec<u8>) -> Result<Vec<u8>, Unreached> {
+        let slot = self.slot(to, traffic);
         let mut again = true;
         loop {
-            let connection = self.connection(&slot, to, line).await?;
+            let connection = self.connection(&slot, to, traffic).await?;
             match connection.ask(&call).await {
                 Ok(answer) => return Ok(answer),
                 // The connection was closed before the whole request was sent. This happens if the
@@ -204,7 +212,7 @@ impl RpcClient {
         &self,
         slot: &Slot,
         to: NodeId,
-        line: Line,
+        traffic: Traffic,
     ) -> Result<Connection, Unreached> {
         let mut slot = slot.lock().await;
         if let Some(open) = &*slot {
@@ -224,7 +232,10 @@ impl RpcClient {
             return Ok(open.connection.clone());
         }
         *slot = None;
-        let connecting = self.0.runtime.spawn(self.0.clone().connect(to, line, ends));
+        let connecting = self
+            .0
+            .runtime
+            .spawn(self.0.clone().connect(to, traffic, ends));
         let connection = connecting
             .await
             .map_err(|stopped| Unreached(stopped.to_string()))??;
@@ -248,11 +259,11 @@ impl Shared {
     async fn connect(
         self: Arc<Self>,
         to: NodeId,
-        line: Line,
+        traffic: Traffic,
         ends: (SocketAddr, SocketAddr),
     ) -> Result<Connection, Unreached> {
-        // Queries go to any node. All other lines lead to managers.
-        let to_manager = line != Line::Lane(Lane::Program);
+        // Queries go to any node. All other traffic goes to managers.
+        let to_manager = traffic != Traffic::Lane(Lane::Program);
         let Greeted {
             socket,
             sealing,
@@ -388,6 +399,6 @@ impl Shared {
 
 impl Transport for RpcClient {
     fn call(&self, to: NodeId, lane: Lane, call: Vec<u8>, limit: Duration) -> ResponseFuture {
-        self.call_on(to, Line::Lane(lane), call, limit)
+        self.call_on(to, Traffic::Lane(lane), call, limit)
     }
 }

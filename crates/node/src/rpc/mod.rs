@@ -36,7 +36,7 @@ use dui_core::{ClusterName, NodeId};
 use dui_flow::peer_port::Purpose;
 use prost::Message;
 
-pub(crate) use client::{Line, RpcClient};
+pub(crate) use client::{RpcClient, Traffic};
 pub(crate) use echo::LinkFault;
 pub(crate) use original::runs_at;
 pub(crate) use proof::Prover;

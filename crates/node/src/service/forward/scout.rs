@@ -22,14 +22,14 @@ pub(crate) async fn find_ways(node: Handle, rpc: RpcClient) {
         if ways.detour().is_none() {
             tokio::select! {
                 () = ways.doubted.notified() => {}
-                _ = lose_log(&node) => {}
+                _ = until_unfollowed(&node) => {}
             }
         }
         let place = replica.place();
         let round = async {
             let leader = match place {
                 Some(Place::There(leader)) => leader,
-                _ => lose_log(&node).await,
+                _ => until_unfollowed(&node).await,
             };
             let purpose = Some(node.service.links.purpose());
             let echo = |via: Option<NodeId>| async move {
@@ -69,7 +69,7 @@ pub(crate) async fn find_ways(node: Handle, rpc: RpcClient) {
 }
 
 /// Waits until this node is a voter that gets no records. Returns the leader.
-async fn lose_log(node: &Handle) -> NodeId {
+async fn until_unfollowed(node: &Handle) -> NodeId {
     while node.kit.options.role == Role::Manager {
         sleep(LOOK_EVERY).await;
         if let Some(leader) = node.unfollowed_leader().await {

@@ -15,8 +15,8 @@ use prost::Message;
 
 use super::call::Wish;
 use crate::consistent::Place;
-use crate::query::harmless;
-use crate::rpc::{self, Caller, Line, first_success};
+use crate::query::with_fallback_query;
+use crate::rpc::{self, Caller, Traffic, first_success};
 use crate::service::access::{Service, TIME_MAX};
 use crate::service::error::Error;
 
@@ -66,7 +66,12 @@ impl Service {
 
     async fn list_of_voter(&self, voter: NodeId) -> Result<TokenList, ()> {
         let rpc = self.node().rpc.as_ref().ok_or(())?;
-        let asking = rpc.call_on(voter, Line::Proxy, harmless(&REQUEST), TIME_MAX);
+        let asking = rpc.call_on(
+            voter,
+            Traffic::Proxy,
+            with_fallback_query(&REQUEST),
+            TIME_MAX,
+        );
         let response = Response::decode(&asking.await.map_err(drop)?[..]);
         response.map_err(drop)?.token_list.ok_or(())
     }
@@ -83,7 +88,7 @@ impl<S> TokenListService<S> {
     pub(crate) fn new(service: Service, rest: S) -> Self {
         Self {
             service,
-            request: harmless(&REQUEST),
+            request: with_fallback_query(&REQUEST),
             rest,
         }
     }
