@@ -106,11 +106,14 @@ pub async fn follow(app: App) {
                     let payload = query.payload.clone();
                     follower.handle_query(now().mono, query, &payload);
                 }
-                Some(_) = notices.next() => {
-                    if let Ok(Some(notice)) = app.handle().entry(NOTICE_KEY.into()).await
-                        && let Ok(this) = app.handle().this().await
-                    {
-                        follower.handle_notice(now().mono, this.member.id, notice.entry.value());
+                Some(told) = notices.next() => {
+                    // By now, a forged notice may have replaced that of the event.
+                    let notice = match told.event {
+                        NodeEvent::Core(Event::SharedChanged { entry, .. }) => Some(entry),
+                        _ => app.handle().entry(NOTICE_KEY.into()).await.ok().flatten().map(|it| it.entry),
+                    };
+                    if let (Some(notice), Ok(this)) = (notice, app.handle().this().await) {
+                        follower.handle_notice(now().mono, this.member.id, notice.value());
                     }
                 }
                 () = &mut confirming => {}

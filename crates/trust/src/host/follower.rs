@@ -25,12 +25,14 @@ const EXPIRE_WITHIN: Duration = Duration::from_secs(10);
 /// A query gets an answer after this time at the latest. None would mean that the node has no API.
 const ANSWER_WITHIN: Duration = Duration::from_secs(4);
 const QUERIES_MAX: usize = 16;
-/// Any member can send all others a notice, so there is a pause after each.
-const NOTICE_PAUSE: Duration = Duration::from_secs(1);
-/// The hosts that a notice does not name follow it within this time, and not all at once.
-const NOTICE_SPREAD_MS: u64 = 2_000;
-/// If it names others, they first wait this long for their query.
+/// Any member can write a notice, so there is a pause before a host acts on the next one. That
+/// before a fetch doubles while fetches bring nothing new.
+const NOTICE_PAUSE_MIN: Duration = Duration::from_secs(1);
+const NOTICE_PAUSE_MAX: Duration = Duration::from_secs(4);
+/// The hosts that a notice does not name first wait this long for their query,
 const QUERY_WITHIN: Duration = Duration::from_secs(5);
+/// and then fetch within this time, and not all at once.
+const NOTICE_SPREAD_MS: u64 = 2_000;
 
 /// `Q` is what the shell needs to answer a query of the leader.
 pub enum Output<Q> {
@@ -62,12 +64,12 @@ pub struct Follower<Q> {
     key_step: Option<u64>,
     /// Each with the edition that it names, and its deadline.
     queries: Vec<(Q, Option<Edition>, Mono)>,
-    /// The latest notice, whether this node must confirm it, and when it follows it.
-    notice: Option<(Confirmation, bool, Mono)>,
-    /// No notice is followed before this time.
-    notice_paused_until: Mono,
-    /// It is sent as soon as it is true.
+    /// The pause after the last fetch, and its end. No notice causes a fetch before that.
+    notice_pause: (Duration, Mono),
+    /// What a notice wants this node to confirm, once it has that edition.
     owed: Option<Confirmation>,
+    /// No confirmation is sent before this time.
+    confirm_at: Mono,
 }
 
 /// Work that the shell does once at a time.
@@ -99,9 +101,9 @@ impl<Q> Follower<Q> {
             stored: None,
             key_step,
             queries: Vec::new(),
-            notice: None,
-            notice_paused_until: now,
+            notice_pause: (Duration::ZERO, now),
             owed: None,
+            confirm_at: now,
         }
     }
 
@@ -125,23 +127,31 @@ impl<Q> Follower<Q> {
 
     /// The shared entry [`NOTICE_KEY`](crate::rollout::NOTICE_KEY) has this value now. `me` is this node.
     pub fn handle_notice(&mut self, now: Mono, me: NodeId, value: &[u8]) {
-        let notice = Notice::decode(value).ok();
-        let Some(notice) =
-            notice.filter(|it| it.confirmation.edition.len() == size_of::<Edition>())
-        else {
+        let Some(notice) = Notice::read(value) else {
             return;
         };
-        let spread = Duration::from_millis(me.0 as u64 % NOTICE_SPREAD_MS);
-        let (must_confirm, wait) = match notice.names(me) {
-            true => (true, Duration::ZERO),
-            false if notice.names.is_empty() => (true, spread),
-            // A thief may have confirmed in this node's name.
-            false => (false, QUERY_WITHIN + spread),
-        };
-        let due = self.notice_paused_until.max(now + wait);
-        // Further notices must not postpone it.
-        let due = self.notice.as_ref().map_or(due, |it| it.2.min(due));
-        self.notice = Some((notice.confirmation, must_confirm, due));
+        let is_named = notice.names(me);
+        if self
+            .settled()
+            .is_none_or(|it| notice.confirmation.edition != it.0)
+        {
+            // Even a host that is not named fetches, since a thief may have confirmed in its name.
+            let spread = Duration::from_millis(me.0 as u64 % NOTICE_SPREAD_MS);
+            let wait = if is_named {
+                Duration::ZERO
+            } else {
+                QUERY_WITHIN + spread
+            };
+            let paused_until = match self.fetch.is_running {
+                true => now + self.notice_pause.0.max(NOTICE_PAUSE_MIN),
+                false => self.notice_pause.1,
+            };
+            // No later notice can postpone or cancel this fetch.
+            self.fetch.due = self.fetch.due.min(paused_until.max(now + wait));
+        }
+        if is_named {
+            self.owed = Some(notice.confirmation);
+        }
     }
 
     /// `None` if no manager has answered.
@@ -154,7 +164,13 @@ impl<Q> Follower<Q> {
         };
         self.fetch.end(next);
         self.fetch.due = self.fetch.due.max(self.paused_until);
-        if let Some(list) = list.filter(|it| self.list.as_deref() != Some(it)) {
+        let list = list.filter(|it| self.list.as_deref() != Some(it));
+        let pause = match list {
+            Some(_) => NOTICE_PAUSE_MIN,
+            None => (self.notice_pause.0 * 2).clamp(NOTICE_PAUSE_MIN, NOTICE_PAUSE_MAX),
+        };
+        self.notice_pause = (pause, now + pause);
+        if let Some(list) = list {
             self.list = Some(list.into());
             (self.use_at, self.store.due) = (now, now);
         }
@@ -183,7 +199,6 @@ impl<Q> Follower<Q> {
                 return Output::Store(with_check(&*list));
             }
         }
-        self.follow_notice(now.mono);
         if self.fetch.begins(now.mono) {
             return Output::Fetch;
         }
@@ -197,10 +212,13 @@ impl<Q> Follower<Q> {
             let (query, edition, _) = self.queries.remove(index);
             return Output::Answer(query, has(edition).unwrap_or_default());
         }
-        let is_true = |it: &mut Confirmation| {
+        let is_due = |it: &mut Confirmation| {
             whole.is_some_and(|own| it.edition == own.0) || bugs::has(Bug::ConfirmsNotice)
         };
-        if let Some(confirmation) = self.owed.take_if(is_true) {
+        if self.confirm_at <= now.mono
+            && let Some(confirmation) = self.owed.take_if(is_due)
+        {
+            self.confirm_at = now.mono + NOTICE_PAUSE_MIN;
             return Output::Confirm(confirmation.encode_to_vec());
         }
         let jobs = [&self.fetch, &self.store]
@@ -209,18 +227,13 @@ impl<Q> Follower<Q> {
         let times = jobs
             .map(|it| it.due)
             .chain(self.queries.iter().map(|it| it.2))
-            .chain(self.notice.as_ref().map(|it| it.2));
+            .chain(
+                self.owed
+                    .as_ref()
+                    .map(|_| self.confirm_at)
+                    .filter(|it| *it > now.mono),
+            );
         Output::WakeAt(times.fold(self.use_at, Mono::min))
-    }
-
-    fn follow_notice(&mut self, now: Mono) {
-        if let Some((confirmation, must_confirm, _)) = self.notice.take_if(|it| it.2 <= now) {
-            if self.settled().is_none_or(|it| confirmation.edition != it.0) {
-                self.handle_outdated();
-            }
-            self.notice_paused_until = now + NOTICE_PAUSE;
-            self.owed = must_confirm.then_some(confirmation);
-        }
     }
 
     /// The stored list, if it is also in use, and no other is on its way. An edition can come again: a

@@ -20,7 +20,7 @@ pub const NOTICE_KEY: &str = "dui/notice";
 pub const NOTICE_LIFE: Duration = Duration::from_mins(2);
 /// The name of the query in which a member sends its [`Confirmation`] to the leader.
 pub const CONFIRMATION_QUERY: &str = "dui/confirmation";
-/// So many names fit into a packet. If more members lack the edition, all confirm.
+/// So many names fit into a packet. If more members lack the edition, they are named in turn.
 const NAMES_MAX: usize = 128;
 /// The pause between two notices doubles. A member of an older release never confirms.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -31,7 +31,7 @@ pub(crate) struct Notice {
     /// What the named members send back.
     #[prost(message, required, tag = "1")]
     pub(crate) confirmation: Confirmation,
-    /// The low bits of their ids. Empty means all members.
+    /// The low bits of their ids.
     #[prost(fixed32, repeated, tag = "2")]
     pub(crate) names: Vec<u32>,
     /// Makes a repetition differ.
@@ -56,12 +56,21 @@ pub(super) struct Notices {
     unreached: BTreeSet<NodeId>,
     /// Those of them that a notice has named.
     named: BTreeSet<NodeId>,
+    /// The last member that a notice has named.
+    cursor: NodeId,
     count: u64,
     last: Option<Mono>,
     pause: Duration,
 }
 
 impl Notice {
+    /// `None` if no leader can have written it.
+    pub(crate) fn read(value: &[u8]) -> Option<Self> {
+        let notice = Self::decode(value).ok()?;
+        let has_edition = notice.confirmation.edition.len() == size_of::<[u8; 32]>();
+        (has_edition && notice.names.len() <= NAMES_MAX).then_some(notice)
+    }
+
     pub(crate) fn names(&self, node: NodeId) -> bool {
         self.names.contains(&name_of(node))
     }
@@ -76,6 +85,7 @@ impl Notices {
             },
             unreached: BTreeSet::new(),
             named: BTreeSet::new(),
+            cursor: NodeId(0),
             count: 0,
             last: None,
             pause: Duration::ZERO,
@@ -107,12 +117,18 @@ impl Notices {
             return Err(due);
         }
         (self.last, self.count) = (Some(now), self.count + 1);
-        self.pause = (self.pause * 2).clamp(PAUSE_MIN, PAUSE_MAX);
-        self.named.clone_from(&self.unreached);
-        let names = self.named.iter().filter(|_| self.named.len() <= NAMES_MAX);
+        let later = self.unreached.iter().filter(|it| **it > self.cursor);
+        let in_turn = later.chain(self.unreached.range(..=self.cursor));
+        let names = Vec::from_iter(in_turn.copied().take(NAMES_MAX));
+        self.cursor = names.last().copied().unwrap_or(self.cursor);
+        self.named.extend(&names);
+        self.pause = match self.named == self.unreached {
+            true => (self.pause * 2).clamp(PAUSE_MIN, PAUSE_MAX),
+            false => PAUSE_MIN,
+        };
         let notice = Notice {
             confirmation: self.confirmation.clone(),
-            names: names.map(|it| name_of(*it)).collect(),
+            names: names.into_iter().map(name_of).collect(),
             count: self.count,
         };
         Ok(notice.encode_to_vec())
@@ -122,4 +138,21 @@ impl Notices {
 /// Ids are random. If two are alike here, one member confirms without need.
 fn name_of(node: NodeId) -> u32 {
     node.0 as u32
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_thousand_members_are_named_in_turn_within_seconds() {
+        let (mut notices, all) = (Notices::new(Mono::ZERO, &[7; 32]), (1..=1_000).map(NodeId));
+        all.clone().for_each(|it| notices.handle_unreached(it));
+        let written = (0..8).filter_map(|at| notices.poll(Mono::from_secs(at)).ok());
+        let written = Vec::from_iter(written.filter_map(|it| Notice::read(&it)));
+        assert!(
+            all.into_iter()
+                .all(|id| written.iter().any(|it| it.names(id)))
+        );
+    }
 }

@@ -14,6 +14,8 @@ const TOGETHER_MAX: usize = 64;
 /// After this time, a silent member no longer holds up the others.
 const TURN_MAX: Duration = Duration::from_millis(200);
 const ASK_AGAIN: Duration = Duration::from_millis(250);
+/// Each query to an unreached member also makes the voters try it, so those get rarer.
+const UNREACHED_AGAIN_MAX: Duration = Duration::from_secs(5);
 /// A member that lags for longer is a condition.
 const LAG_MAX: Duration = Duration::from_secs(10);
 
@@ -138,7 +140,15 @@ impl Spread {
             self.notices.handle_unreached(from.0);
         }
         if lacks_it {
-            self.planned.insert((now + ASK_AGAIN, from));
+            let lasted = self
+                .waiting
+                .get(&from)
+                .map_or(Duration::ZERO, |since| now - *since);
+            let pause = match answer {
+                Answer::None => (lasted / 8).clamp(ASK_AGAIN, UNREACHED_AGAIN_MAX),
+                _ => ASK_AGAIN,
+            };
+            self.planned.insert((now + pause, from));
         } else {
             self.asked.remove(&from);
             self.waiting.remove(&from);

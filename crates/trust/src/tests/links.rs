@@ -7,7 +7,7 @@ use dui_kv::roster::TokenList;
 use dui_sim::Place;
 use prost::Message;
 
-use super::cluster::{Cluster, HEIR, NAMES, WORKERS};
+use super::cluster::{Cluster, HEIR, NAMES, Stage, WORKERS};
 use crate::host::follower::{Follower, Output};
 use crate::rollout::notice::{Confirmation, Notice};
 
@@ -35,10 +35,12 @@ impl Cluster {
         }
     }
 
-    /// A worker replaces the notice by noise, or by one of an edition that does not exist.
+    /// A worker replaces the notice by noise, by one of an edition that does not exist, or by one of
+    /// the edition that it has itself.
     pub(super) fn forge_notice(&mut self, place: Place) {
-        let value = match self.dice.below(2) {
-            0 => self.dice.wide().to_be_bytes().into(),
+        let value = match (self.dice.below(3), &self.hosts[place].stage) {
+            (0, _) => self.dice.wide().to_be_bytes().into(),
+            (1, Stage::Running(node)) => notice(node.token_list.edition(), &[], self.dice.draw()),
             _ => notice([7; 32], &[], self.dice.draw()),
         };
         self.announce(place, &value);
@@ -57,31 +59,46 @@ fn notice(edition: [u8; 32], names: &[u32], count: u64) -> Vec<u8> {
     notice.encode_to_vec()
 }
 
-/// How often a host fetches in a minute in which a notice with these names arrives every 10 ms.
-fn fetches_under_a_flood(names: &[u32]) -> usize {
-    let (mut follower, mut fetches) = (Follower::<()>::new(Mono::ZERO, None, None), 0);
-    for count in 0..6_000 {
+/// How often a host fetches and confirms in a minute in which a notice arrives every 10 ms. The
+/// first has the edition `first`, and the others have `rest`.
+fn work_under_a_flood(first: [u8; 32], rest: [u8; 32], names: &[u32]) -> (usize, usize) {
+    let list = TokenList::default();
+    let mut follower = Follower::<()>::new(Mono::ZERO, Some(list.clone().into()), None);
+    let (mut fetches, mut confirmations) = (0, 0);
+    for count in 0..=6_000 {
         let mono = Duration::from_millis(10 * count);
-        follower.handle_notice(mono, NodeId(1), &notice([7; 32], names, count));
+        if count > 0 {
+            let edition = if count == 1 { first } else { rest };
+            follower.handle_notice(mono, NodeId(1), &notice(edition, names, count));
+        }
         loop {
             match follower.poll(Now { mono, wall_ms: 0 }) {
                 Output::Fetch => {
-                    fetches += 1;
-                    follower.handle_fetched(mono, Some(TokenList::default()));
+                    fetches += usize::from(count > 0);
+                    follower.handle_fetched(mono, Some(list.clone()));
                 }
                 Output::Store(_) => follower.handle_stored(mono, true),
-                Output::Confirm(_) => panic!("it confirms a forged edition"),
+                Output::Confirm(_) => confirmations += 1,
                 Output::WakeAt(_) => break,
                 Output::Use(_) | Output::Answer(..) => {}
             }
         }
     }
-    fetches
+    (fetches, confirmations)
 }
 
 #[test]
-fn a_flood_of_forged_notices_costs_a_fetch_a_second_and_postpones_none() {
-    assert!((55..=60).contains(&fetches_under_a_flood(&[1])));
-    assert!((55..=60).contains(&fetches_under_a_flood(&[])));
-    assert_eq!(fetches_under_a_flood(&[2]), 11);
+fn a_flood_of_forged_notices_costs_a_host_little() {
+    let (own, other) = (TokenList::default().edition(), [7; 32]);
+    assert_eq!(work_under_a_flood(other, other, &[1]), (16, 0));
+    assert_eq!(work_under_a_flood(other, other, &[2]), (11, 0));
+    assert_eq!(work_under_a_flood(own, own, &[1]), (0, 60));
+    assert_eq!(work_under_a_flood(other, other, &[1; 129]), (0, 0));
+}
+
+#[test]
+fn notices_of_the_old_edition_cancel_no_fetch() {
+    let (old, new) = (TokenList::default().edition(), [7; 32]);
+    assert_eq!(work_under_a_flood(new, old, &[1]).0, 1);
+    assert_eq!(work_under_a_flood(new, old, &[2]).0, 1);
 }
