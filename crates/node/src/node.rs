@@ -451,7 +451,7 @@ impl Launch {
             let node = self.handle.clone();
             let is_manager = self.member.role == dui_core::Role::Manager;
             let rest = ProxyService::new(node.rpc.clone().filter(|_| is_manager), rest);
-            let rest = TokenListService::new(node.service(), rest);
+            let rest = TokenListService::new(is_manager.then(|| node.service()), rest);
             self.rpc_server.open(Arc::new(HealthService { node, rest }));
         }
         let (driver, managers) = (self.driver.spawn(), self.runner.map(Runner::spawn));

@@ -154,6 +154,14 @@ impl ManagersState {
         Some((group.cluster(), group.entries()?))
     }
 
+    /// The same entries, also while this voter is on a detour and serves no client from them.
+    pub(crate) fn last_copy(&self) -> Option<dui_kv::Store> {
+        let is_voter = self.replica.has_copy() || lock(&self.detour).is_some();
+        self.group()
+            .filter(|it| is_voter && !it.abstains())?
+            .entries()
+    }
+
     pub(crate) fn new(replica: Replica) -> (Arc<Self>, mpsc::Receiver<Message>) {
         let (messages, received) = mpsc::channel(INPUTS_MAX);
         let managers = Self {
@@ -218,10 +226,10 @@ impl ManagersState {
 
     /// While a voter has a detour to this leader, it serves its clients as a worker does. Its own
     /// copy only gets older, and after a restart its log names no leader.
-    pub(crate) async fn note_detour(&self, leader: Option<NodeId>) {
+    pub(crate) fn note_detour(&self, leader: Option<NodeId>) {
         if std::mem::replace(&mut *lock(&self.detour), leader) != leader {
-            // Sending fails only if the manager's main task has ended.
-            let _ = self.messages.send(Message::Input(Input::Time)).await;
+            // If the queue is full, any other input shows the change.
+            _ = self.messages.try_send(Message::Input(Input::Time));
         }
     }
 

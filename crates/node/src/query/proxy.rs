@@ -18,6 +18,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dui_core::NodeId;
+use dui_flow::allowance::Allowance;
+use dui_flow::client_shares::Consumer;
 use dui_raft::group::{Lane, Transport, Unreached};
 use futures_util::FutureExt;
 use prost::Message;
@@ -34,6 +36,8 @@ const STAGGER: Duration = Duration::from_millis(200);
 const TRY_MAX: Duration = Duration::from_secs(2);
 /// How many proxy calls of workers a voter runs at a time. They must not crowd out those of the leader.
 const WORKERS_MAX: usize = 256;
+/// The same for one host. Its further calls wait.
+const HOST_MAX: usize = 16;
 
 /// Without a member, it only tests the connection. Without a query or an echo, it tests the way.
 #[derive(Clone, PartialEq, Message)]
@@ -150,7 +154,7 @@ fn in_order(member: NodeId, voters: &[NodeId]) -> impl Iterator<Item = NodeId> +
 pub(crate) struct ProxyService<S> {
     /// `None` on a worker.
     rpc: Option<RpcClient>,
-    places: Arc<Semaphore>,
+    places: Arc<(Allowance, Semaphore)>,
     /// The beginning of each proxy call. Raft's requests pass here too, and are not decoded.
     head: Vec<u8>,
     rest: S,
@@ -158,7 +162,7 @@ pub(crate) struct ProxyService<S> {
 
 impl<S> ProxyService<S> {
     pub(crate) fn new(rpc: Option<RpcClient>, rest: S) -> Self {
-        let places = Semaphore::new(WORKERS_MAX).into();
+        let places = (Allowance::new(HOST_MAX), Semaphore::new(WORKERS_MAX)).into();
         Self {
             rpc,
             places,
@@ -183,7 +187,15 @@ impl<S: Service> Service for ProxyService<S> {
             let running = async {
                 let _place = match from.may_manage {
                     true => None,
-                    false => Some(places.try_acquire().ok()?),
+                    // Each echo needs a new stream, and could hold a further proxy call.
+                    false if call.echo.is_some() => return None,
+                    false => {
+                        let own = places
+                            .0
+                            .take(Some(&Consumer::at(from.address.ip())), 1)
+                            .await;
+                        Some((own, places.1.try_acquire().ok()?))
+                    }
                 };
                 run(&rpc?, from.id, call).await
             };
@@ -219,8 +231,8 @@ async fn run(rpc: &RpcClient, from: NodeId, call: ProxyCall) -> Option<Vec<u8>> 
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use super::super::CLIENT_URL_QUERY;
     use super::super::wire::Reply;
+    use super::super::{CLIENT_URL_QUERY, NO_API};
     use super::*;
 
     #[test]
@@ -230,7 +242,7 @@ mod tests {
         let golden = [&[0xda, 0x02, 18, 0x0a, 16][..], &NodeId(2).to_bytes()].concat();
         assert!(request.ends_with(&golden));
         let seen = Question::decode(NodeId(1), &request).unwrap();
-        assert_eq!((&*seen.name, seen.payload.len()), (CLIENT_URL_QUERY, 0));
+        assert_eq!((&*seen.name, &*seen.payload), (CLIENT_URL_QUERY, NO_API));
         for reply in [Reply::Late, Reply::Answer("https://a".into())] {
             assert_eq!(Response::decode(&reply.encode()[..]).unwrap().result, None);
         }

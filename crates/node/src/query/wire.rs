@@ -8,7 +8,7 @@ use std::time::Duration;
 use dui_core::NodeId;
 use prost::Message;
 
-use super::{CLIENT_URL_QUERY, NAME_BYTES_MAX, QUERY_BYTES_MAX, QUERY_TIME_MAX};
+use super::{CLIENT_URL_QUERY, NAME_BYTES_MAX, NO_API, QUERY_BYTES_MAX, QUERY_TIME_MAX};
 
 #[derive(Clone, PartialEq, Message)]
 struct Request {
@@ -100,6 +100,8 @@ impl Question {
 pub(crate) fn with_fallback_query(fields: &[u8]) -> Vec<u8> {
     let query = Some(Asked {
         name: CLIENT_URL_QUERY.into(),
+        // A node without the API answers this itself, and starts no program.
+        payload: NO_API.into(),
         ..Asked::default()
     });
     [&Request { query }.encode_to_vec(), fields].concat()

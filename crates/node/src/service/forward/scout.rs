@@ -45,8 +45,7 @@ pub(crate) async fn find_ways(node: Handle, rpc: RpcClient) {
             let is_relayed = found.is_some_and(|it| it.via.is_some());
             let unfollowed = node.unfollowed_leader().await;
             node.managers
-                .note_detour(unfollowed.filter(|it| is_relayed && *it == leader))
-                .await;
+                .note_detour(unfollowed.filter(|it| is_relayed && *it == leader));
             // Many workers can be in the same trouble.
             let lasted = found.map_or(Duration::ZERO, |it| it.since.elapsed());
             let share = 500 + getrandom::u32().unwrap_or_default() % 500;
@@ -59,7 +58,7 @@ pub(crate) async fn find_ways(node: Handle, rpc: RpcClient) {
                 if matches!(replica.place(), Some(Place::There(it)) if ways.via(it).is_some()) {
                     continue;
                 }
-                node.managers.note_detour(None).await;
+                node.managers.note_detour(None);
                 ways.detour.send_replace(None);
                 // A doubt about the former leader must not make all workers call the new one.
                 _ = timeout(Duration::ZERO, ways.doubted.notified()).await;

@@ -80,7 +80,7 @@ impl Service {
     /// What this voter's own copy would answer. It changes nothing, and needs no leader.
     #[doc(hidden)]
     pub fn roster_here(&self, edit: &Edit) -> Option<Answer> {
-        let roster = self.copy().ok()?.roster().clone();
+        let roster = self.node().managers.last_copy()?.roster().clone();
         Some(match self.decide(&roster, edit, &[]) {
             Ok((None, answer)) => answer.completed(&roster, edit),
             Ok((Some(patch), answer)) => answer.completed(&roster.patched(patch)?, edit),

@@ -5,6 +5,7 @@
 
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +13,7 @@ use dui_core::NodeId;
 use dui_kv::roster::TokenList;
 use futures_util::FutureExt;
 use prost::Message;
+use tokio::sync::Semaphore;
 
 use super::call::Wish;
 use crate::consistent::Place;
@@ -26,6 +28,8 @@ const REQUEST: [u8; 3] = [0xe2, 0x02, 0x00];
 const VOTERS_FIRST: usize = 2;
 /// The head start of each manager on the next.
 const STAGGER: Duration = Duration::from_millis(300);
+/// How many lists a voter reads at a time. Each can have a megabyte.
+const ANSWERS_MAX: usize = 16;
 
 #[derive(Clone, PartialEq, Message)]
 struct Response {
@@ -79,15 +83,18 @@ impl Service {
 
 /// Answers requests for the token list, and passes all others to another service.
 pub(crate) struct TokenListService<S> {
-    service: Service,
+    /// `None` on a worker.
+    service: Option<Service>,
+    turns: Arc<Semaphore>,
     request: Vec<u8>,
     rest: S,
 }
 
 impl<S> TokenListService<S> {
-    pub(crate) fn new(service: Service, rest: S) -> Self {
+    pub(crate) fn new(service: Option<Service>, rest: S) -> Self {
         Self {
             service,
+            turns: Semaphore::new(ANSWERS_MAX).into(),
             request: with_fallback_query(&REQUEST),
             rest,
         }
@@ -103,9 +110,21 @@ impl<S: rpc::Service> rpc::Service for TokenListService<S> {
         if request != self.request {
             return self.rest.answer(from, request);
         }
-        let service = self.service.clone();
+        let (service, turns) = (self.service.clone(), self.turns.clone());
         Box::pin(async move {
-            let token_list = service.list_of_leader().await.ok();
+            let reading = async {
+                let (service, _turn) = (service?, turns.acquire().await);
+                let list = service.list_of_leader().await.ok()?;
+                // An answer that has to wait for the budget would be in memory uncounted.
+                let fits = service
+                    .node()
+                    .budget
+                    .call()
+                    .take(list.encoded_len())
+                    .is_ok();
+                fits.then_some(list)
+            };
+            let token_list = reading.await;
             Some(Response { token_list }.encode_to_vec())
         })
     }
