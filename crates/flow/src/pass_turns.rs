@@ -22,8 +22,8 @@ impl Passes {
         Self {
             all: Turns::new(PASSES_MAX as u64),
             own: Allowance::new(PASSES_MAX - 1),
-            streams: Rounds::new(),
-            renewals: Rounds::new(),
+            streams: Rounds::default(),
+            renewals: Rounds::default(),
         }
     }
 }

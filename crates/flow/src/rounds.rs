@@ -19,11 +19,13 @@ pub const STEP_ITEMS: usize = 256;
 #[derive(Clone, Debug)]
 pub struct Rounds(Turns);
 
-impl Rounds {
-    pub fn new() -> Self {
+impl Default for Rounds {
+    fn default() -> Self {
         Self(Turns::new(1))
     }
+}
 
+impl Rounds {
     /// Waits for a round in which `client` may take a step. Safe to cancel.
     pub async fn next(self, client: Option<Consumer>) {
         // A task of its own passes the turn on, even if a slow client keeps its stream from running.
@@ -65,7 +67,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_stream_does_not_wait_for_all_streams_of_a_busy_client() {
-        let (rounds, messages) = (Rounds::new(), 3 * STEP_ITEMS);
+        let (rounds, messages) = (Rounds::default(), 3 * STEP_ITEMS);
         let drain = |host: u8| {
             let client = Some(Consumer::Host([host; 4].into()));
             let paced = rounds.clone().pace(client, stream::iter(0..messages));

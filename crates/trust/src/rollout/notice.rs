@@ -18,7 +18,7 @@ use crate::bugs::{self, Bug};
 pub const NOTICE_KEY: &str = "dui/notice";
 /// Its ttl.
 pub const NOTICE_LIFE: Duration = Duration::from_mins(2);
-/// The name of the query in which a member sends its [`Confirmation`] to the leader.
+/// The name of the query in which a member sends its confirmation to the leader.
 pub const CONFIRMATION_QUERY: &str = "dui/confirmation";
 /// So many names fit into a packet. If more members lack the edition, they are named in turn.
 const NAMES_MAX: usize = 128;

@@ -61,7 +61,7 @@ impl Feeds {
             copy: Box::new(copy),
             changes: Box::new(changes),
             reviews: watch::Sender::default(),
-            replays: Rounds::new(),
+            replays: Rounds::default(),
             state: Mutex::default(),
         }))
     }
