@@ -38,6 +38,8 @@ const LATE_MAX: Duration = Duration::from_secs(3);
 const SYNCS_MAX: u32 = 6;
 
 pub(crate) async fn happen(world: &Arc<World>) -> Result<(), Broken> {
+    // The last random fault can begin after the end of the others.
+    world.end_trouble();
     let voters = Vec::from_iter(seat_voters(world).await?);
     let (leader, granted) = grant(world).await?;
     let played = match world.below(4) {
