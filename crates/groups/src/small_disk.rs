@@ -20,7 +20,7 @@ use crate::world::World;
 const WRITERS: usize = 4;
 /// All keys together do not fit onto a small disk.
 const KEYS: u64 = 200;
-const VALUE_BYTES_MAX: u64 = 16 << 10;
+const VALUE_BYTES_MAX: u64 = 48 << 10;
 /// The longest pause of a client between two writes.
 const THINK_MS: u64 = 200;
 

@@ -22,10 +22,13 @@ pub(crate) enum Theme {
 impl Theme {
     /// The size of this manager's disk, if it has a limit. The first manager always votes, as a
     /// leader or as a follower.
+    ///
+    /// A log can exceed its limit by one request of 1 MiB and its preallocated zeros. The reserve of a
+    /// disk must hold that, and is half of such a small one.
     pub(crate) fn disk_bytes(self, id: NodeId) -> Option<usize> {
         match (self, id.0) {
-            (Self::SmallDisk, 1) => Some(1_024 << 10),
-            (Self::SmallDisk, 2) => Some(1_280 << 10),
+            (Self::SmallDisk, 1) => Some(3_072 << 10),
+            (Self::SmallDisk, 2) => Some(3_840 << 10),
             _ => None,
         }
     }
