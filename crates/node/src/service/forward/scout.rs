@@ -69,13 +69,15 @@ pub(crate) async fn find_ways(node: Handle, rpc: RpcClient) {
 
 /// Waits until this node is a voter that gets no records. Returns the leader.
 async fn until_unfollowed(node: &Handle) -> NodeId {
-    while node.kit.options.role == Role::Manager {
+    if node.kit.options.role != Role::Manager {
+        return std::future::pending().await;
+    }
+    loop {
         sleep(LOOK_EVERY).await;
         if let Some(leader) = node.unfollowed_leader().await {
             return leader;
         }
     }
-    std::future::pending().await
 }
 
 impl Handle {
