@@ -1,5 +1,6 @@
 //! Kept lease: a lease that is renewed as long as the caller needs it, and is then revoked.
 
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,6 +27,10 @@ pub struct KeptLease {
     /// `None` once the revocation has begun.
     keeper: Option<(Client, Arc<Keeper>)>,
 }
+
+// Programs may rely on these. No panic can leave a lease half changed.
+impl UnwindSafe for KeptLease {}
+impl RefUnwindSafe for KeptLease {}
 
 impl Client {
     /// As [`Client::grant_lease`], but renews the lease for as long as the result lives.
