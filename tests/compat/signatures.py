@@ -132,7 +132,9 @@ class Crate:
         elif kind in ("constant", "static", "type_alias", "assoc_const", "assoc_type"):
             yield path, self.plain(inner["type"])
         elif kind == "impl" and inner["trait"]:
-            if not inner["is_negative"]:
+            # rustdoc also lists `impl From<This> for Private`, which no program can use.
+            target = self.find(inner["for"].get("resolved_path", {}).get("id"))
+            if not inner["is_negative"] and (not target or target[1]["visibility"] == "public"):
                 trait = self.plain(inner["trait"])
                 yield f"{path} as {trait}", trait
         elif kind in ("struct", "enum", "variant", "trait", "impl"):
