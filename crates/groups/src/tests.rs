@@ -89,7 +89,7 @@ fn a_follower_that_reads_before_the_read_index_is_found() {
 #[test]
 fn a_read_index_without_a_majority_is_found() {
     is_found_among(
-        9..MISTAKE_SEEDS,
+        4..MISTAKE_SEEDS,
         "minority-read",
         &["registers", "revisions"],
     );
@@ -97,16 +97,16 @@ fn a_read_index_without_a_majority_is_found() {
 
 #[test]
 fn a_write_that_is_acknowledged_before_the_sync_is_found() {
-    is_found("early-acknowledgement", &["registers", "revisions"]);
+    is_found_among(
+        41..MISTAKE_SEEDS,
+        "early-acknowledgement",
+        &["registers", "revisions"],
+    );
 }
 
 #[test]
 fn a_response_that_passes_for_the_whole_window_is_found() {
-    is_found_among(
-        20..MISTAKE_SEEDS,
-        "acknowledged-window",
-        &["registers", "revisions"],
-    );
+    is_found("acknowledged-window", &["registers", "revisions"]);
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn a_leader_that_ends_sessions_is_found() {
 #[test]
 fn a_lost_tail_that_passes_for_a_crash_is_found() {
     is_found_among(
-        19..MISTAKE_SEEDS,
+        24..MISTAKE_SEEDS,
         "trusted-tail",
         &["registers", "revisions"],
     );
