@@ -34,6 +34,7 @@ use dui_node::{Consumer, Priority};
 use tower_service::Service;
 
 use crate::access::auth::{Credential, Policy, Principal, TOKEN_START, User};
+use crate::access::limits::{check_limits, check_rate};
 use crate::access::own_host;
 use crate::access::priority::{Row, of_route};
 use crate::access::sender::peer;
@@ -363,43 +364,6 @@ fn consumer(client: Option<&Principal>, request: &Request) -> Option<Consumer> {
             let ip = peer(request).filter(|ip| !ip.is_loopback());
             ip.map(Consumer::at)
         }
-    }
-}
-
-/// Returns a refusal if the client has too many connections, or sends too many requests.
-fn check_limits(
-    app: &App,
-    client: Option<&Consumer>,
-    connection: Option<&Connection>,
-    priority: Priority,
-) -> Result<(), Refusal> {
-    if let (Some(Consumer::Named(name)), Some(connection)) = (client, connection) {
-        let place = &connection.place;
-        let has_place = match priority {
-            Priority::Normal => place.belongs_to(name),
-            // Each counts as another client, since no token has a colon. But the client's later
-            // requests on this connection may find no other place.
-            _ => place.is_of(name) || place.belongs_to(&format!("{priority:?}:{name}").into()),
-        };
-        if !has_place {
-            let detail = format!(
-                "'{name}' has reached the connection limit for one client, and all of these connections are busy: close some, or use another node"
-            );
-            return Err(Refusal::new(Code::Overloaded, detail));
-        }
-    }
-    check_rate(app, client, priority)
-}
-
-fn check_rate(app: &App, client: Option<&Consumer>, priority: Priority) -> Result<(), Refusal> {
-    match app.rates().zip(client) {
-        Some((rates, client)) if !rates.admit(client, priority, Instant::now()) => {
-            Err(Refusal::new(
-                Code::TooManyRequests,
-                "this client sends more requests per second than the node allows (--requests-per-second): send fewer, or combine many operations in one request (POST /v1/batch)",
-            ))
-        }
-        _ => Ok(()),
     }
 }
 
