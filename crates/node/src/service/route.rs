@@ -365,7 +365,7 @@ impl Service {
             None => call.clone().run(self).boxed().await,
             Some(Path::Link(link)) => {
                 let (credentials, request) = (self.credentials(), call.encoded());
-                let _own = match (self.priority, effect) {
+                let allowed = match (self.priority, effect) {
                     (Priority::Urgent, Effect::Idempotent | Effect::Writes) => {
                         let (own, bytes) = (
                             &self.state().urgent_bytes,
@@ -385,6 +385,9 @@ impl Service {
                     }
                 })?;
                 drop(request);
+                if let Some(allowed) = allowed {
+                    channel = channel.holding(allowed, TIME_MAX).await?;
+                }
                 is_arriving.store(channel.announced().await? > WINDOW_BYTES, Relaxed);
                 C::Output::receive(channel).await
             }

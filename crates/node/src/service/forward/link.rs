@@ -30,9 +30,9 @@ use dui_flow::priority::Priority;
 use dui_flow::turns::Turns;
 use prost::bytes::{Buf, BufMut, Bytes};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::task::yield_now;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::method::Method;
 use crate::service::error::Error;
@@ -466,6 +466,21 @@ impl Channel {
     pub(crate) async fn announced(&self) -> Result<usize, Error> {
         self.until(|slot| slot.inbox.front().map(Part::length))
             .await
+    }
+
+    /// Keeps `share` until the answer begins, or for `time`, even if this call is cancelled. The
+    /// bytes of a cancelled request still fill the socket.
+    pub(crate) async fn holding(
+        self,
+        share: OwnedSemaphorePermit,
+        time: Duration,
+    ) -> Result<Self, Error> {
+        let waiting = tokio::spawn(async move {
+            let _ = timeout(time, self.announced()).await;
+            drop(share);
+            self
+        });
+        waiting.await.map_err(|_| Error::Stopped)
     }
 
     /// Waits for the next whole message.

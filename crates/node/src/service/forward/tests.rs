@@ -100,6 +100,25 @@ async fn the_leader_learns_the_client_and_each_side_learns_of_the_end() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_cancelled_request_keeps_its_share_until_it_is_answered_or_overdue() {
+    let (link, mut accepted) = pair();
+    let shares = Arc::new(tokio::sync::Semaphore::new(1));
+    for (is_answered, hours) in [(true, 0), (false, 2)] {
+        let share = shares.clone().try_acquire_owned().unwrap();
+        let call = ask(&link, false).await.holding(share, 2 * HOUR);
+        assert!(timeout(HOUR, call).await.is_err());
+        assert_eq!(shares.available_permits(), 0);
+        let (answering, _) = accepted.recv().await.unwrap();
+        if is_answered {
+            answering.send(b"late", 0).await.unwrap();
+        }
+        let soon = hours * HOUR + Duration::from_secs(1);
+        timeout(soon, answering.ended()).await.unwrap();
+        assert_eq!(shares.available_permits(), 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_a_harmless_request_leaves_a_replaced_leader_before_it_counts_as_dead() {
     let (link, _silent) = caller();
     let (read, write) = (ask(&link, true).await, ask(&link, false).await);
