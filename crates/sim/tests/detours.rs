@@ -235,3 +235,17 @@ fn a_detour_whose_stream_was_cut_is_left_once_packets_get_through() {
         }
     }
 }
+
+#[test]
+fn a_suspect_that_only_relays_reach_refutes_an_accusation_whose_rumor_was_lost() {
+    for seed in 0..20 {
+        let mut town = Town::of(seed, ["ann", "bo", "cy", "di"]);
+        town.run(secs(5)).partition(&["ann"]);
+        let belief = |town: &Town| town.belief("ann", "bo");
+        town.until(secs(30), |town| belief(town) == Some(MemberState::Suspect))
+            .unwrap();
+        town.run(secs(4)).heal().cut("ann", "bo");
+        let took = town.until(secs(10), |town| belief(town) == Some(MemberState::Alive));
+        assert!(took.is_some(), "seed {seed}: {:?}", belief(&town));
+    }
+}

@@ -211,6 +211,13 @@ impl Membership {
         self.table.accused(target)
     }
 
+    /// The same as [`Self::accused`], if this node is the only accuser.
+    pub(crate) fn accused_by_us_alone(&self, target: NodeId) -> Option<MemberRecord> {
+        self.suspects
+            .is_ours(target)
+            .then(|| self.accused(target))?
+    }
+
     /// Number of probes that wait for an answer.
     pub(crate) fn probing(&self) -> usize {
         self.detector.in_flight()

@@ -55,6 +55,9 @@ impl Peer {
                     target,
                     address,
                 });
+                // Digests ignore suspicions, so nothing else makes up for a lost accusation.
+                let accused = self.membership.accused_by_us_alone(target);
+                packet.members.records.extend(accused);
                 self.send_to(via, packet);
             }
             Act::StreamPing {
