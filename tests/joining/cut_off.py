@@ -199,6 +199,7 @@ def crowd(show):
             net.wait_for(f"{status} at n{place}", lambda it=request: nodes.ask(*it)[0] == status, joined.PATIENCE)
 
     all_answer(200)
+    (old,) = town.keys()
     leader, others = town.address(0), "{ " + ", ".join(map(town.address, workers)) + " }"
     net.sh("nft", "-f", "-", stdin="table ip cut {\nchain input {\ntype filter hook input priority 0;\n"
            f"ip saddr {leader} ip daddr {others} drop\nip daddr {leader} ip saddr {others} drop\n}}\n}}\n")
@@ -207,7 +208,7 @@ def crowd(show):
     all_answer(401)
     took = time.monotonic() - began
     show.must(took < detours.SOON_S, f"{CROWD} cut workers refuse a revoked token in {took:.1f} s")
-    began, (old,) = time.monotonic(), town.keys()
+    began = time.monotonic()
     town.expel(workers[-1])
     show.say(f"     an expulsion takes {time.monotonic() - began:.1f} s")
 
