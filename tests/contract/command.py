@@ -3,6 +3,8 @@
     command.py DUI
 
 The work under a lock is a shell that reports SIGTERM, and goes on. So the lock counts as lost when that shell is gone.
+`once` is `dui lock --cooldown`. Only this player has `nest NAME TTL_S`: it is `lock`, but the shell starts a process in
+another session, and the event `descendant` has its id.
 """
 
 import contextlib
@@ -18,7 +20,8 @@ from collections.abc import Callable
 
 DUI = sys.argv[1]
 # The shell ends with its input. SIGTERM interrupts a `read`, which then has a status above 128.
-WORK = 'trap "echo stop" TERM; echo $$ $DUI_TOKEN_REVISION; until read -r; (($? == 1)); do :; done'
+WORK = 'trap "echo stop" TERM; echo $$ $DUI_TOKEN_REVISION $!; until read -r; (($? == 1)); do :; done'
+NESTED = f"setsid sleep 600 <&- >&- 2>&- & {WORK}"
 PRINTING = threading.Lock()
 processes: dict[str, subprocess.Popen[str]] = {}
 # For each held lock, a descriptor that is readable once its shell has ended.
@@ -52,13 +55,16 @@ def start(name: str, *words: str) -> tuple[subprocess.Popen[str], Callable[[], s
 
 def lock(verb: str, name: str, ttl: str, wait: str = "", held: Callable[[], object] | None = None) -> None:
     flags = ["--ttl", f"{ttl}s", *(["--wait", f"{round(float(wait) * 1000)}ms"] if wait else [])]
-    process, complaint = start(name, verb, name, *flags, "--", "bash", "-c", WORK)
+    verb, work = ("lock", NESTED) if verb == "nest" else (verb, WORK)
+    process, complaint = start(name, verb, name, *flags, "--", "bash", "-c", work)
 
     def follow_work() -> None:
         if not (first := process.stdout.readline().split()):
             text = complaint()
             return say("failed", name, "cancelled" if "stopped while waiting" in text else "-", text)
         shell = shells[name] = os.pidfd_open(int(first[0]))
+        if work == NESTED:
+            say("descendant", name, first[2])
         if held:
             held()
         else:
@@ -72,6 +78,27 @@ def lock(verb: str, name: str, ttl: str, wait: str = "", held: Callable[[], obje
         say(*(("failed", name, "-", text) if process.returncode else ("released", name)))
 
     background(follow_work)
+
+
+def once(name: str, cooldown: str, work_s: str, mode: str = "") -> None:
+    work = f"echo $DUI_TOKEN_REVISION; sleep {work_s}; exit {int(mode == 'fails')}"
+    flags = ["--cooldown", f"{round(float(cooldown) * 1000)}ms"]
+    process, complaint = start(name, "lock", name, *flags, "--", "bash", "-c", work)
+
+    def follow_work() -> None:
+        if token := process.stdout.readline().strip():
+            say("held", name, token)
+        text = complaint()
+        say(*(("failed", name, "-", text) if process.returncode else ("ran", name, "yes" if token else "no")))
+
+    background(follow_work)
+
+
+def tied(name: str) -> None:
+    """Reads the column TIED, in the row of the holder."""
+    listing = "elections" if processes[name].args[1] == "elect" else "locks"
+    lines = subprocess.run([DUI, listing, name], capture_output=True, text=True).stdout.splitlines()
+    say("tied", name, "yes" if any("yes" in line.split() for line in lines[1:2]) else "no")
 
 
 def many(prefix: str, count: str, ttl: str) -> None:
@@ -110,8 +137,12 @@ def end(name: str) -> None:
 def main() -> None:
     say("ready -")
     for verb, name, *rest in map(str.split, sys.stdin):
-        if verb in ("lock", "elect"):
+        if verb in ("lock", "elect", "nest"):
             lock(verb, name, *rest)
+        elif verb == "once":
+            once(name, *rest)
+        elif verb == "tied":
+            background(tied, name)
         elif verb == "many":
             many(name, *rest)
         elif verb == "follow":

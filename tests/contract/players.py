@@ -6,9 +6,16 @@ blocks on one. It prints each event as a line `UNIX_TIME EVENT NAME REST`, and `
 | command | events |
 |---|---|
 | `lock NAME TTL_S [WAIT_S]`, `elect …` | `held` with the token, then `stop` and `lost`; or `failed` with a code |
-| `cancel NAME` | for a wait `failed` with the code `cancelled`; for a follower `ended` |
+| `cancel NAME` | for a wait `failed` with the code `cancelled`; for a follower, a mirror or `lead`, `ended` |
 | `release NAME` | `released`. It releases twice, and with a cancelled context, where the language can |
 | `check NAME` | `certain` with `yes` or `no` |
+| `tied NAME` | `tied` with `yes` or `no`, for what it holds through `lock`, `elect` or `lead` |
+| `lead NAME TTL_S [MODE]` | for each run of the work: `held` with the token, `stop` if it is asked to, then `idle` |
+| `once NAME COOLDOWN_S WORK_S [fails]` | `held` with the token if it works; `ran` with `yes` or `no`, or `failed` |
+| `mirror PREFIX` | `state` with `REVISION KEY=VALUE,…` once loaded, and from each callback; `failed`; `ended` |
+| `await PREFIX REVISION` | `awaited` with `REVISION KEY=VALUE,…`, once that mirror has reached the revision |
+| `age PREFIX` | `age` with the seconds of that mirror |
+| `pick NAME` | `picked` with the port of an instance, or with `-`. The first use mirrors the service |
 | `many PREFIX COUNT TTL_S` | `held` once it has all these locks; `lost` for each loss |
 | `follow PREFIX` | `state` with `KEY=VALUE,…` after each revision; `behind`; `failed`; `ended` |
 | `observe NAME` | `leader` with the token, or with `-` |
@@ -16,7 +23,13 @@ blocks on one. It prints each event as a line `UNIX_TIME EVENT NAME REST`, and `
 | `fork -` | `forked` once a child has left all that it inherited, and has ended |
 | `close -` | it closes its client. A Rust program ends its `main` instead |
 
-A warning of the library is the event `log -`.
+A warning of the library is the event `log -`. `DUI_TIED_LEASES=true` ties the leases of `lock` and `elect`.
+
+The work of `lead` returns by itself at `release NAME`. A lasting error of `lead` is `failed`. With the mode `fails`,
+the work fails right after `held`. With `deaf`, it ignores the request to stop until `release NAME`. Then it makes a
+guarded put of the key `NAME.late`, and says `wrote` with `yes` or the code of the error.
+
+An embedded node has no ties, no `once` and no mirrors. `command` has no `lead` and no mirrors.
 """
 
 import contextlib
@@ -38,8 +51,13 @@ SERVERS = ("gunicorn", "gevent", "uvicorn")
 
 
 def programs(binary: str, kinds: Sequence[str]) -> dict[str, list[object]]:
-    """The command of each kind. An embedded node still needs its directory and its join token."""
-    rust, go = lab.target().resolve() / "debug/examples/player", lab.out() / "go-player"
+    """The command of each kind. An embedded node still needs its directory and its join token.
+
+    The Rust player is the program `player` beside `binary`, or else the example of the debug build.
+    """
+    rust, go = pathlib.Path(binary).resolve().with_name("player"), lab.out() / "go-player"
+    if not rust.exists():
+        rust = lab.target().resolve() / "debug/examples/player"
     if "go" in kinds:
         subprocess.run(["go", "build", "-buildvcs=false", "-o", go, "."], cwd=HERE / "go", check=True,
                        env=os.environ | {"GOPROXY": "off", "GOFLAGS": "-mod=mod"})
