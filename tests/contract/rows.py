@@ -1,23 +1,31 @@
 """Rows: what a holder, a waiter and a follower do at each event. docs/clients.md has the same rows in words.
 
 A limit of time here stands between a promise and the nearest wrong behaviour, so that a busy machine still meets it.
+
+Most rows have tied leases. A tie frees the lock of a program that ends, so a row about releases must not have one.
 """
 
 import contextlib
+import ctypes
 import dataclasses
+import itertools
+import os
 import signal
 import threading
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 
-from tests.contract.scene import LONG_TTL, TTL, Part, state
-from tests.harness import joined
+from tests.contract.scene import LONG_TTL, TTL, Part, Scene, state
+from tests.harness import joined, net, proxy
 
 # What takes milliseconds must not have waited for the first renewal of a long lease, at 15 s.
 AT_ONCE_S = 10
 # The promise is 6 s. A wait that does not notice the silence takes 29 s.
 MOVES_S = 10
 ONE_AT_A_TIME = threading.Lock()
+NO_TIES = "it has no connection to a node, and no ties"
+NO_LEAD = "it has no `lead`"
+PTRACE_DETACH, PTRACE_SEIZE, PTRACE_O_TRACEEXIT = 17, 0x4206, 0x40
 
 
 @dataclasses.dataclass(frozen=True)
@@ -26,8 +34,10 @@ class Row:
     play: Callable[[Part], None]
     # Whether the row needs new players, because it must know which node they use.
     is_fresh: bool
-    # Whether the players get only a node with a low `--requests-per-second`.
-    is_limited: bool
+    # The only node that the players get. By default they get all managers.
+    node: Callable[[Scene], net.Host] | None
+    # The players' value of DUI_TIED_LEASES.
+    tied: str
     # Whether it leaves players that no other row can use.
     spends: bool
     needs_new_nodes: bool
@@ -38,15 +48,18 @@ class Row:
 ROWS: list[Row] = []
 
 
-def row(event: str, fresh: bool = False, limited: bool = False, spends: bool = False, new: bool = False,
-        **but: str) -> Callable[[Callable[[Part], None]], None]:
-    return lambda play: ROWS.append(Row(event, play, fresh, limited, spends, new, but))
+def row(event: str, fresh: bool = False, node: Callable[[Scene], net.Host] | None = None, tied: str = "true",
+        spends: bool = False, new: bool = False, **but: str) -> Callable[[Callable[[Part], None]], None]:
+    return lambda play: ROWS.append(Row(event, play, fresh, node, tied, spends, new, but))
 
 
-def goes_on(it: Part, fault: Callable[[], object], lasts: Callable[[], object] = lambda: None) -> None:
-    """The holder keeps its lock, the waiter its place, and the follower misses nothing."""
+def goes_on(it: Part, fault: Callable[[], object], lasts: Callable[[], object] = lambda: None,
+            tied: bool = True) -> None:
+    """The holder keeps its lock, the waiter its place, and the follower misses nothing. Ties come back."""
     held, (wanted, rival), prefix = it.holds(), it.waits(), it.follows()
     place, _ = it.queue(wanted)["waiting"][0]["token"], it.rival(wanted)
+    if tied:
+        it.is_tied(held, wanted)
     it.together(fault)
     for value in 1, 2:
         it.put(f"{prefix}a", value)
@@ -56,6 +69,7 @@ def goes_on(it: Part, fault: Callable[[], object], lasts: Callable[[], object] =
     it.shows(prefix, a=2)
     states = [event.rest for event in it.seen("state", prefix)]
     assert list(dict.fromkeys(states)) == [state(prefix, a=value) for value in range(3)], states
+    (it.is_tied if tied else it.is_untied)(held, wanted)
     it.keeps(held)
 
 
@@ -66,6 +80,7 @@ def silent(it: Part) -> None:
     if observes:
         it.send("observe", wanted)
         it.expect("leader", wanted)
+    it.is_tied(held)
     it.together(lambda: it.scene.silence(it.scene.first))
     began = time.time()
     it.revoke(rival)
@@ -146,12 +161,14 @@ def cancelled(it: Part) -> None:
 @row("a forked child ends")
 def forked(it: Part) -> None:
     held, (wanted, rival), prefix = it.holds(), it.waits(), it.follows()
+    it.is_tied(held, wanted)
     it.send("fork", "-")
     it.expect("forked", "-")
     it.put(f"{prefix}a", 1)
     it.shows(prefix, a=1)
     it.revoke(rival)
     it.gets(wanted)
+    it.is_tied(held, wanted)
     it.keeps(held)
 
 
@@ -167,8 +184,90 @@ def equal_holds(it: Part) -> None:
     assert len(listed) == len({each["node"] for each in listed}), listed
 
 
-@row("it is paused for longer than the ttl")
+@row("`lead` loses its lock, or is ended", command=NO_LEAD)
+def stands_again(it: Part) -> None:
+    name = it.holds(TTL, "lead")
+    it.is_tied(name)
+    it.asks("release", name, "held")
+    lease, rival = it.lease(name), it.rival(name, "elect")
+    it.revoke(lease)
+    it.until("it stands again", lambda: it.queue(name)["waiting"])
+    since = len(it.player.events[name])
+    it.revoke(rival)
+    it.gets(name, since)
+    it.is_tied(name)
+    it.asks("cancel", name, "ended")
+    assert not it.queue(name)["holders"]
+    assert story(it, name) == "held idle held stop idle held stop idle ended", it.player.events[name]
+    tokens = [int(event.rest) for event in it.seen("held", name)]
+    assert tokens == sorted(set(tokens)), tokens
+
+
+def story(it: Part, name: str) -> str:
+    return " ".join(event.kind for event in it.player.events[name] if event.kind != "tied")
+
+
+@row("the work of `lead` fails", command=NO_LEAD)
+def work_fails(it: Part) -> None:
+    name = it.holds(LONG_TTL, "lead", "fails")
+    it.until("the fourth run begins", lambda: len(it.seen("held", name)) > 3, 2 * AT_ONCE_S)
+    it.asks("cancel", name, "ended")
+    pauses = [later.at - earlier.at for earlier, later in itertools.pairwise(it.seen("held", name))]
+    # Jitter takes up to half of a pause.
+    assert all(pause > 0.25 * 2**number for number, pause in enumerate(pauses)), pauses
+    it.expect("log", "-", lambda event: name in event.rest)
+    assert not it.queue(name)["holders"] and not it.seen("failed", name), it.player.events[name]
+
+
+@row("the work of `lead` ignores the request to stop", command=NO_LEAD)
+def deaf(it: Part) -> None:
+    ended, lost = it.holds(TTL, "lead", "deaf"), it.holds(6, "lead", "deaf")
+    it.asks("cancel", ended, "stop")
+    it.revoke(it.lease(lost))
+    it.expect("log", "-", lambda event: lost in event.rest and "ignores the request to stop" in event.rest)
+    assert story(it, lost) == "held stop" and not it.queue(lost)["holders"], it.player.events[lost]
+    it.send("cancel", lost)
+    # The caller's end leaves the lock with the work, until the work returns.
+    for name, wrote in (ended, True), (lost, False):
+        assert (it.asks("release", name, "wrote").rest == "yes") == wrote, it.player.events[name]
+        assert it.scene.answer("GET", f"/v1/consistent/{name}.late")[0] == (200 if wrote else 404)
+        it.expect("ended", name)
+        assert not it.queue(name)["holders"]
+
+
+@row("several programs call `once`", new=True, embedded="it has no `once`")
+def once(it: Part) -> None:
+    def runs(name: str) -> list[tuple[str, str, int | None]]:
+        record = it.scene.town.report(it.scene.managers[0], "locks", name)
+        return [(str(run["token"]), run["state"], run.get("exit_code")) for run in reversed(record["runs"])]
+
+    def only_one_has_run() -> None:
+        began = [event.rest for player in it.scene.players.values() for event in player.seen("held", it.shared_name)]
+        assert len(began) == 1 and runs(it.shared_name) == [(began[0], "exited", 0)], began
+
+    it.together(lambda: None)
+    ran = it.asks("once", it.shared_name, "ran failed", 3_600, 0.2)
+    assert ran[1::2] == ("ran", "yes" if it.seen("held", it.shared_name) else "no"), ran
+    it.together(only_one_has_run)
+    assert it.asks("once", name := it.name(), "ran failed", 3_600, 0, "fails").kind == "failed"
+    assert it.asks("once", name, "ran failed", 3_600, 0)[1::2] == ("ran", "no")
+    it.asks("once", name, "held", 0, 600)
+    it.revoke(it.lease(name))
+    it.until("the run fails", lambda: len(it.seen("failed", name)) == 2, AT_ONCE_S)
+    assert it.asks("once", name, "ran failed", 0, 0)[1::2] == ("ran", "yes")
+    failed, lost, good = (event.rest for event in it.seen("held", name))
+    assert (record := runs(name)) == [(failed, "exited", 1), (lost, "lost", None), (good, "exited", 0)], record
+    assert not it.queue(name)["holders"]
+
+
+@row("a firewall resets its connections", embedded=NO_TIES)
+def reset(it: Part) -> None:
+    goes_on(it, it.scene.reset_connections)
+
+
+@row("it is paused")
 def paused(it: Part) -> None:
+    it.is_tied(lasting := it.holds(LONG_TTL))
     held, (wanted, rival), prefix = it.holds(4), it.waits(4), it.follows()
     place = it.queue(wanted)["waiting"][0]["token"]
     with it.paused():
@@ -185,15 +284,21 @@ def paused(it: Part) -> None:
     assert not it.player.events.get(wanted), it.player.events[wanted]
     it.revoke(second)
     assert int(it.gets(wanted).rest) > place
+    it.is_tied(lasting, wanted)
+    it.keeps(lasting)
 
 
 @row("no node answers")
 def cut_off(it: Part) -> None:
     held, (wanted, rival), prefix = it.holds(verb="elect"), it.waits(), it.follows()
-    successor = it.rival(held, "elect")
+    successor, leads = it.rival(held, "elect"), it.leads()
     asked = time.time()
     brief, _ = it.waits(LONG_TTL, 8)
     cut = it.together(it.scene.cut_players_off)
+    # This `lead` does not even get its first lease.
+    late = [it.name() for _ in leads]
+    for name in late:
+        it.send("lead", name, TTL)
     it.put(f"{prefix}a", 1)
     it.scene.ask("POST", f"/v1/elections/{held}/campaign?lease={successor}&wait=9s", "rival")
     it.until("the successor leads", lambda: it.queue(held)["holders"][0]["lease"] == successor)
@@ -209,11 +314,17 @@ def cut_off(it: Part) -> None:
     it.revoke(rival)
     it.gets(wanted)
     it.shows(prefix, a=1)
+    for name in leads:
+        assert it.expect("idle", name).at < succeeded
+        it.gets(name, since=1)
+    for name in late:
+        it.gets(name)
 
 
 @row("its token is replaced", embedded="it has no token file")
 def replaced(it: Part) -> None:
     held, (wanted, rival), prefix = it.holds(), it.waits(), it.follows()
+    it.is_tied(held, wanted)
     old = it.scene.tokens[it.kind]
     it.scene.new_token(it.kind)
     it.scene.ask("DELETE", f"/v1/tokens/{old}")
@@ -222,14 +333,15 @@ def replaced(it: Part) -> None:
     it.shows(prefix, a=1)
     it.revoke(rival)
     it.gets(wanted)
+    it.is_tied(held, wanted)
     it.keeps(held)
 
 
 @row("its token is revoked", spends=True)
 def token_revoked(it: Part) -> None:
-    held, (wanted, _), prefix = it.holds(), it.waits(), it.follows()
+    held, (wanted, _), prefix, leads = it.holds(), it.waits(), it.follows(), it.leads()
     it.scene.ask("DELETE", f"/v1/tokens/{it.scene.tokens[it.kind]}")
-    for name in wanted, prefix:
+    for name in wanted, prefix, *leads:
         assert "token" in it.expect("failed", name).rest
     assert it.expect("stop", held).at < it.expect("lost", held).at - TTL / 8
 
@@ -250,11 +362,83 @@ def new_leader(it: Part) -> None:
     goes_on(it, lambda: it.scene.end(it.scene.leader(), signal.SIGKILL), lambda: it.scene.outlast(TTL))
 
 
-@row("its client is closed", spends=True)
+@row("a proxy or a sidecar closes or resets its connections", spends=True, embedded=NO_TIES)
+def proxied(it: Part) -> None:
+    nodes = [(host.ip, joined.PORT) for host in it.scene.managers]
+    # A node sees a sidecar with the player's own IP. A client remembers a refused tie, so this harder case is first.
+    for host in it.scene.home, it.scene.laptop:
+        with it.shares(lambda host=host: proxy.divert(it.scene.home, nodes, host)) as proxies:
+
+            def cut(reset: bool, proxies: list[proxy.Proxy] = proxies) -> None:
+                it.until("a connection is cut", lambda: sum(each.cut(reset) for each in proxies))
+
+            goes_on(it, lambda: cut(reset=False), lambda: cut(reset=True), tied=False)
+
+
+@row("its process is killed, with a tied lease", node=lambda scene: scene.worker, spends=True, new=True,
+     embedded=NO_TIES)
+def dies(it: Part) -> None:
+    held, leader = it.holds(LONG_TTL, "nest" if it.kind == "command" else "lock"), it.holds(LONG_TTL, "elect")
+    wanted, rival = it.waits(LONG_TTL)
+    successors = {held: it.rival(held), leader: it.rival(leader, "elect"), wanted: it.rival(wanted)}
+    it.is_tied(held, leader, wanted)
+    if it.scene.leader_lists_ties:
+        header, *lines = map(str.split, it.scene.town.dui(it.scene.managers[0], "locks", held).splitlines())
+        column = header.index("TIED") - len(header)
+        assert [line[column] for line in lines] == ["yes", "no"], lines
+
+    def succeeds(name: str) -> None:
+        it.until(f"the successor has {name}", lambda: it.queue(name)["holders"][0]["lease"] == successors[name],
+                 AT_ONCE_S)
+
+    with slow_to_die(it, held) as is_dying:
+        it.player.kill()
+        it.revoke(rival)
+        succeeds(leader)
+        succeeds(wanted)
+        if is_dying:
+            is_dying()
+            it.scene.outlast(2)
+            assert it.queue(held)["holders"][0]["lease"] != successors[held], "the lock has passed on too early"
+    succeeds(held)
+
+
+@contextlib.contextmanager
+def slow_to_die(it: Part, name: str) -> Iterator[Callable[[], object] | None]:
+    """Keeps a killed descendant of `dui lock` from ending, as a slow disk can. Yields a wait for that kill."""
+    if it.kind != "command":
+        yield None
+        return
+    descendant, ptrace = int(it.expect("descendant", name).rest), ctypes.CDLL(None).ptrace
+    assert ptrace(PTRACE_SEIZE, descendant, None, ctypes.c_long(PTRACE_O_TRACEEXIT)) == 0, "ptrace is refused"
+    try:
+        yield lambda: it.until("the descendant is killed", lambda: os.waitpid(descendant, os.WNOHANG)[0], AT_ONCE_S)
+    finally:
+        ptrace(PTRACE_DETACH, descendant, None, None)
+
+
+@row("its process is killed, with the default settings", tied="", spends=True, new=True, embedded=NO_TIES)
+def dies_by_default(it: Part) -> None:
+    untied, tied = [it.holds(LONG_TTL), it.holds(LONG_TTL, "elect")], it.leads(LONG_TTL)
+    it.is_untied(*untied)
+    it.is_tied(*tied)
+    if tied:
+        it.asks("once", job := it.name(), "held", 3_600, 600)
+        tied.append(job)
+    it.player.kill()
+    # The lease of the job has the default ttl, so it lasts at least two thirds of 10 s.
+    it.until("the tied locks are free", lambda: not any(it.queue(name)["holders"] for name in tied), TTL / 2)
+    it.together(lambda: None)
+    assert all(it.queue(name)["holders"] for name in untied)
+
+
+@row("its client is closed", tied="false", spends=True)
 def closed(it: Part) -> None:
     held, (wanted, _), prefix = it.holds(LONG_TTL), it.waits(LONG_TTL), it.follows()
+    it.is_untied(held, *(leads := it.leads(LONG_TTL)))
     it.send("close", "-")
-    it.until("all is released", lambda: not it.queue(held)["holders"] and not it.queue(wanted)["waiting"], AT_ONCE_S)
+    it.until("all is released", lambda: not any(it.queue(name)["holders"] for name in [held, *leads]) and
+             not it.queue(wanted)["waiting"], AT_ONCE_S)
     if it.kind in ("rust", "embedded"):
         assert it.player.process.wait(joined.PATIENCE) == 0
     else:
@@ -262,6 +446,8 @@ def closed(it: Part) -> None:
         it.expect("failed", wanted)
         it.expect("ended", prefix)
         assert not it.seen("failed", prefix), it.player.events[prefix]
+        for name in leads:
+            it.expect("ended failed", name)
 
 
 @row("it takes thousands of locks", spends=True)
@@ -278,7 +464,8 @@ def many(it: Part) -> None:
         it.player.kill()
 
 
-@row("it releases: twice, with a cancelled context, or at a limit", limited=True, spends=True)
+@row("it releases: twice, with a cancelled context, or at a limit", node=lambda scene: scene.limited, tied="",
+     spends=True)
 def released(it: Part) -> None:
     names = [it.holds(LONG_TTL) for _ in range(5)]
     token = (it.scene.stage.dir / f"{it.kind}.token").read_text()

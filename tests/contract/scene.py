@@ -32,27 +32,33 @@ class Scene:
     def __init__(self, stage: lab.Stage, kinds: Sequence[str], players_binary: str, many: int = 600) -> None:
         self.stage, self.programs, self.many = stage, players.programs(players_binary, kinds), many
         lab.enter_namespace()
-        *self.managers, self.laptop, self.home, self.embedding, self.limited = net.hosts(stage, 7)
+        *self.managers, self.laptop, self.home, self.embedding, self.limited, self.worker = net.hosts(stage, 8)
         self.town = joined.Joined(stage, self.laptop)
-        self.town.found(self.managers, [])
+        self.town.found(self.managers, [self.worker])
         self.town.run(self.limited, "join", self.town.for_workers, "--requests-per-second", REQUESTS_PER_SECOND)
         self.admin = self.town.dui(self.managers[0], "token", "create", "--role", "admin", "--name", "test").strip()
         self.tls = ssl.create_default_context(cafile=self.town.ca)
         self.numbers = itertools.count(1)
         self.silent: list[net.Host] = []
+        # The faults that must be undone, and the value of the latest one.
+        self.faults, self.shared = contextlib.ExitStack(), None
         self.players: dict[str, Player] = {}
         # The name of each player's token.
         self.tokens: dict[str, str] = {}
         self.first = self.managers[0]
+        # The players' value of DUI_TIED_LEASES.
+        self.tied = ""
+        # Older nodes tie no lease, and an older leader does not list the tied ones.
+        self.nodes_tie = self.leader_lists_ties = True
 
     # --- the players ---
 
-    def start_players(self, *addresses: net.Host) -> None:
+    def start_players(self, *addresses: net.Host, tied: str = "") -> None:
         """Replaces all players. By default they know all managers, and begin at one that does not lead."""
         self.stop_players()
         leader = self.leader()
         addresses = addresses or sorted(self.managers, key=lambda it: it is leader)
-        self.first = addresses[0]
+        self.first, self.tied = addresses[0], tied
         for kind in self.programs:
             self.new_token(kind)
         for kind in self.programs:
@@ -65,6 +71,7 @@ class Scene:
         if kind == "embedded":
             argv, host = [*argv, self.stage.dir / "embedded", self.town.for_workers], self.embedding
         variables = players.variables([*map(joined.url, addresses)], self.town.ca, self.stage.dir / f"{kind}.token")
+        variables.append(f"DUI_TIED_LEASES={self.tied}")
         self.players[kind] = Player(kind, host.inside(*variables, *argv), self.stage.dir / f"{kind}.log")
         return self.players[kind]
 
@@ -88,7 +95,7 @@ class Scene:
 
         def run(kind: str) -> None:
             try:
-                row(Part(self, self.players[kind], f"{kind}{number}", barrier))
+                row(Part(self, self.players[kind], number, barrier))
             except threading.BrokenBarrierError:
                 pass
             except Exception:
@@ -145,6 +152,13 @@ class Scene:
         self.town.run(host, *next(it.words for it in self.town.all if it.host is host))
         self.town.until("all vote", lambda: self.town.voters(host) == len(self.managers))
 
+    def upgrade(self, host: net.Host, binary: str) -> None:
+        """Restarts one node with another binary."""
+        self.end(host, signal.SIGTERM)
+        usual, self.stage.binary = self.stage.binary, binary
+        self.restart(host)
+        self.stage.binary = usual
+
     def silence(self, host: net.Host) -> None:
         self.silent.append(host)
         self.node(host).process.signal(signal.SIGSTOP)
@@ -152,8 +166,13 @@ class Scene:
     def cut_players_off(self) -> None:
         net.partition([self.home, self.embedding], self.managers)
 
+    def reset_connections(self) -> None:
+        """As a firewall does that has lost its state. Both ends get an error."""
+        assert self.home.sh("ss", "--kill", "-Htn", "state", "established", f"dport = :{joined.PORT}")
+
     def heal(self) -> None:
         """Ends all faults."""
+        self.faults.close()
         with contextlib.suppress(lab.CannotRun):
             net.heal()
         while self.silent:
@@ -171,10 +190,12 @@ class Scene:
 class Part:
     """One player in one row. The names of its locks and keys are its own."""
 
-    def __init__(self, scene: Scene, player: Player, prefix: str, barrier: threading.Barrier) -> None:
-        self.scene, self.player, self.kind, self.prefix, self._barrier = scene, player, player.kind, prefix, barrier
+    def __init__(self, scene: Scene, player: Player, number: int, barrier: threading.Barrier) -> None:
+        self.scene, self.player, self.kind, self._barrier = scene, player, player.kind, barrier
+        self.shared_name = f"all{number}"
         self.send, self.expect, self.seen = player.send, player.expect, player.seen
-        self._names = (f"{prefix}-{number}" for number in itertools.count())
+        self._names = (f"{self.kind}{number}-{each}" for each in itertools.count())
+        self._rivals: set[str] = set()
 
     def together(self, fault: Callable[[], object]) -> float:
         """Waits for all other parts, and lets one of them cause the fault. Returns the time just before it."""
@@ -184,16 +205,28 @@ class Part:
         self._barrier.wait()
         return before
 
+    @contextlib.contextmanager
+    def shares(self, fault: Callable[[], contextlib.AbstractContextManager[Any]]) -> Iterator[Any]:
+        """Keeps one fault for all parts, until all have left it. Yields its value."""
+        scene = self.scene
+        self.together(lambda: setattr(scene, "shared", scene.faults.enter_context(fault())))
+        yield scene.shared
+        self.together(scene.faults.close)
+
     def name(self) -> str:
         return next(self._names)
 
-    def holds(self, ttl: int = TTL, verb: str = "lock") -> str:
-        self.send(verb, name := self.name(), ttl)
+    def holds(self, ttl: int = TTL, verb: str = "lock", *more: object) -> str:
+        self.send(verb, name := self.name(), ttl, *more)
         self.gets(name)
         return name
 
-    def gets(self, name: str) -> Event:
-        event = self.expect("held failed", name)
+    def leads(self, ttl: int = TTL) -> list[str]:
+        """Starts `lead`. Returns its name in a list, which is empty if this kind has no `lead`."""
+        return [] if self.kind == "command" else [self.holds(ttl, "lead")]
+
+    def gets(self, name: str, since: int = 0) -> Event:
+        event = self.expect("held failed", name, since=since)
         assert event.kind == "held", event
         return event
 
@@ -209,6 +242,7 @@ class Part:
         lease = self.scene.ask("POST", "/v1/leases?ttl=600s")["id"]
         route = f"locks/{name}/acquire" if verb == "lock" else f"elections/{name}/campaign"
         self.scene.ask("POST", f"/v1/{route}?lease={lease}", "rival")
+        self._rivals.add(lease)
         return str(lease)
 
     def follows(self) -> str:
@@ -234,11 +268,43 @@ class Part:
 
     def keeps(self, name: str) -> None:
         """The player has had this lock all the time, and knows it."""
-        before = len(self.seen("certain", name))
-        self.send("check", name)
-        self.until("it has checked", lambda: len(self.seen("certain", name)) > before)
-        assert {it[1::2] for it in self.player.events[name][1:]} == {("certain", "yes")}, self.player.events[name]
+        self.asks("check", name, "certain")
+        events = [it for it in self.player.events[name][1:] if it.kind != "tied"]
+        assert {it[1::2] for it in events} == {("certain", "yes")}, events
         assert [str(it["token"]) for it in self.queue(name)["holders"]] == [self.gets(name).rest], self.queue(name)
+
+    def is_tied(self, *names: str) -> None:
+        """Waits until the leader lists the player's lease in each queue as tied, and a holder says so, too."""
+        if self.kind == "embedded" or not self.scene.nodes_tie:
+            return self.is_untied(*(name for name in names if self.seen("held", name)))
+        for name in names:
+            if self.scene.leader_lists_ties:
+                self.until(f"{name} is listed as tied", lambda name=name: self.lease(name) in self.tied_leases())
+            elif self.kind == "command":
+                continue
+            if self.seen("held", name):
+                self.until(f"{name} is tied", lambda name=name: self.asks("tied", name, "tied").rest == "yes")
+
+    def is_untied(self, *names: str) -> None:
+        for name in names if self.kind != "embedded" else ():
+            assert self.asks("tied", name, "tied").rest == "no"
+            assert not self.scene.leader_lists_ties or self.lease(name) not in self.tied_leases()
+
+    def lease(self, name: str) -> str:
+        """The player's lease in this queue."""
+        queue = self.queue(name)
+        own = [it["lease"] for it in queue["holders"] + queue["waiting"] if it["lease"] not in self._rivals]
+        assert own, f"the player has lost its place: {queue}"
+        return str(own[0])
+
+    def tied_leases(self) -> list[str]:
+        return list(self.scene.ask("GET", "/v1/leases?tied=true")["leases"])
+
+    def asks(self, command: str, name: str, answers: str, *more: object) -> Event:
+        """Sends a command, and returns the next event of one of these kinds."""
+        before = len(self.player.events.get(name, []))
+        self.send(command, name, *more)
+        return self.expect(answers, name, since=before)
 
     def until(self, what: str, condition: Callable[[], object], within: float = joined.PATIENCE) -> Any:
         deadline = time.monotonic() + within

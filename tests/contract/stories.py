@@ -25,8 +25,8 @@ def play(scene: Scene, rows: Sequence[Row]) -> Iterator[tuple[str, bool]]:
     """Yields a report of each row, and whether the row holds."""
     for row in rows:
         began = time.monotonic()
-        if row.is_fresh or row.is_limited or not scene.players:
-            scene.start_players(*[scene.limited] * row.is_limited)
+        if row.is_fresh or row.node or row.tied != scene.tied or not scene.players:
+            scene.start_players(*[row.node(scene)] if row.node else [], tied=row.tied)
         kinds = [kind for kind in scene.programs if kind not in row.but]
         wrong = scene.play(row.play, kinds) if kinds else {}
         scene.heal()
