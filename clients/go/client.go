@@ -49,6 +49,7 @@ type Client struct {
 	renewing *http.Client
 	life     *lifetime
 	log      *reporter
+	tying    tying
 }
 
 // New returns a client of the nodes at these addresses. At least one is needed. An
@@ -362,15 +363,20 @@ func (c *Client) sendWith(ctx context.Context, token string, request call, addre
 	if response.StatusCode/100 == 2 {
 		return response, nil
 	}
+	return nil, refusal(response, address, timeout)
+}
+
+// refusal returns the error in a response that is no success.
+func refusal(response *http.Response, address string, timeout time.Duration) error {
 	body, err := readAll(response, address, timeout)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	problem := new(Problem)
 	if err := json.Unmarshal(body, problem); err != nil || problem.Code == "" {
-		return nil, &Error{Kind: NotUnderstood, Address: address, Why: "status " + strconv.Itoa(response.StatusCode)}
+		return &Error{Kind: NotUnderstood, Address: address, Why: "status " + strconv.Itoa(response.StatusCode)}
 	}
-	return nil, problem
+	return problem
 }
 
 func readAll(response *http.Response, address string, timeout time.Duration) ([]byte, error) {

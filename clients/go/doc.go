@@ -28,6 +28,20 @@
 // time. A Watch, a follower or a HeldInstance ends with its context. [Client.Close] ends all
 // of them, and releases all locks. A client that holds nothing does not have to be closed.
 //
+// # Leaders, jobs and settings
+//
+// [Client.Lead] runs a function on one replica at a time, and [Client.Once] runs a job on one
+// of the replicas that start it. If the process is killed, its successor begins at once; see
+// [Client.WithTiedLeases]. [Client.Mirror] keeps consistent entries in memory:
+//
+//	settings, err := client.Mirror(ctx, "shop/")
+//	...
+//	ran, err := client.Once(ctx, "nightly", time.Hour, report, nil)
+//	...
+//	return client.Lead(ctx, "indexer", index, nil)
+//
+// examples/service is a whole program. Package duitest starts a real node for its tests.
+//
 // # Locks
 //
 // [Client.Lock] waits for a lock, and renews it in the background. Stop the work when
@@ -60,6 +74,7 @@
 //	defer held.Close()
 //
 // An instance belongs to one node, so only a client with one address can change it.
+// [Client.MirrorService] keeps the healthy instances in memory, and picks one for each call.
 //
 // # Errors
 //

@@ -25,12 +25,22 @@ const fileBytesMax = 4 << 20
 //   - DUI_SERVER_NAME: the name that their certificates must have, instead of the address.
 //   - DUI_CLIENT_CERT and DUI_CLIENT_KEY: the files of a client certificate; see
 //     WithCertificateFiles.
+//   - DUI_TIED_LEASES: true or 1, false or 0; see WithTiedLeases.
 func FromEnv() (*Client, error) {
 	client, err := New(addressesOfEnv()...)
 	if err != nil {
 		return nil, fmt.Errorf("DUI_ADDR: %w", err)
 	}
 	client.nodes.current.Store(0)
+	switch tied := os.Getenv("DUI_TIED_LEASES"); tied {
+	case "":
+	case "true", "1":
+		client.tying = tieAll
+	case "false", "0":
+		client.tying = tieNone
+	default:
+		return nil, fmt.Errorf("DUI_TIED_LEASES: %q is not valid: use true or false", tied)
+	}
 	if name := os.Getenv("DUI_SERVER_NAME"); name != "" {
 		config := client.tlsConfig()
 		config.ServerName = name

@@ -133,6 +133,8 @@ const (
 	CodeWrongMethod        Code = "wrong_method"
 	CodeAmbiguousName      Code = "ambiguous_name"
 	CodeLockHeld           Code = "lock_held"
+	CodeJobSkipped         Code = "job_skipped"
+	CodeNotDirect          Code = "not_direct"
 	CodeMemberAlive        Code = "member_alive"
 	CodeForgetSelf         Code = "forget_self"
 	CodeNotParted          Code = "not_parted"

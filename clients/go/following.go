@@ -32,6 +32,8 @@ type follower struct {
 	ctx    context.Context
 	stop   context.CancelFunc
 	failed func(error) bool
+	// If set, it gets each error instead of failed and the log, and nil when a node has served.
+	note func(error)
 	// The next step waits longer for each of these.
 	failures int
 	// Whether the present outage has had each of its warnings.
@@ -54,11 +56,15 @@ func follow[T any](ctx context.Context, c *Client, title string, failed func(err
 	go func() {
 		defer close(items)
 		defer stop()
-		for ctx.Err() == nil && (f.failures == 0 || sleep(ctx, wait(f.failures)) == nil) {
-			step(f, send)
-		}
+		f.repeat(func() { step(f, send) })
 	}()
 	return items
+}
+
+func (f *follower) repeat(step func()) {
+	for f.ctx.Err() == nil && (f.failures == 0 || sleep(f.ctx, wait(f.failures)) == nil) {
+		step()
+	}
 }
 
 func followerOf(kind, name string) string { return fmt.Sprintf("the follower of %s %q", kind, name) }
@@ -67,6 +73,8 @@ func followerOf(kind, name string) string { return fmt.Sprintf("the follower of 
 func (f *follower) report(err error) {
 	switch log := f.client.log; {
 	case f.ctx.Err() != nil:
+	case f.note != nil:
+		f.note(err)
 	case f.failed != nil && !f.failed(err):
 		f.stop()
 	case MayPass(err) && !f.isBehind:
@@ -81,7 +89,12 @@ func (f *follower) report(err error) {
 }
 
 // served ends an outage.
-func (f *follower) served() { f.failures, f.isBehind, f.isRefused = 0, false, false }
+func (f *follower) served() {
+	f.failures, f.isBehind, f.isRefused = 0, false, false
+	if f.note != nil {
+		f.note(nil)
+	}
+}
 
 // watch passes on the events of one node after another, until each returns false.
 func (f *follower) watch(filter WatchFilter, each func(Watched) bool) {

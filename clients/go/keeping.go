@@ -29,6 +29,9 @@ func (c *Client) KeepLease(ctx context.Context, ttl time.Duration) (*KeptLease, 
 	if err != nil {
 		return nil, err
 	}
+	if c.tying == tieAll {
+		lease.tie(ctx, "lease "+lease.ID)
+	}
 	if lease.certain() < lease.TTL-lease.TTL/renewalShare {
 		// A slow grant has used up time that the lease may still have. If the lease is certain
 		// all the same, the keeper can try on.
@@ -73,6 +76,9 @@ func (l *KeptLease) Lost() <-chan struct{} { return l.kept.Lost() }
 
 // Err returns nil until the lease is lost or released, and then the reason; see Lock.Err.
 func (l *KeptLease) Err() error { return l.kept.Err() }
+
+// IsTied returns whether the lease ends at once if this process ends; see Lock.IsTied.
+func (l *KeptLease) IsTied() bool { return l.kept.isTied() }
 
 // Release revokes the lease, which deletes its entries. If the lease had already ended, the
 // error has the code CodeUnknownLease. For the context and a second call, see Lock.Release.

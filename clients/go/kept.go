@@ -49,6 +49,11 @@ type kept struct {
 	isLock, isWatched bool
 	heldSince         instant
 
+	// Whether a node has the tie now. untie is nil if the lease is not to be tied.
+	hasTie bool
+	untie  context.CancelFunc
+
+	// Whether the lease itself is the reason for Ending; see askToStop.
 	isEnding bool
 	// Why the lease is no longer kept. Nil until then.
 	err error
@@ -86,6 +91,23 @@ func (l *kept) Err() error {
 	l.client.life.mutex.Lock()
 	defer l.client.life.mutex.Unlock()
 	l.signal(clock())
+	return l.err
+}
+
+// askToStop closes Ending, but the renewals go on.
+func (l *kept) askToStop() {
+	l.client.life.mutex.Lock()
+	defer l.client.life.mutex.Unlock()
+	l.closeEnding()
+}
+
+// whyEnding returns nil unless the lease itself has given that signal.
+func (l *kept) whyEnding() error {
+	l.client.life.mutex.Lock()
+	defer l.client.life.mutex.Unlock()
+	if l.signal(clock()); l.isEnding && l.err == nil {
+		return l.notRenewed()
+	}
 	return l.err
 }
 
@@ -162,9 +184,17 @@ func (l *kept) signal(now instant) {
 		l.lose(l.notRenewed())
 	case now >= l.endingAt() && !l.isEnding:
 		l.isEnding = true
-		close(l.ending)
+		l.closeEnding()
 		// A slow hook must not delay renewals.
 		go l.client.log.warn(l.notRenewed(), "%s is ending", l.title)
+	}
+}
+
+func (l *kept) closeEnding() {
+	select {
+	case <-l.ending:
+	default:
+		close(l.ending)
 	}
 }
 
@@ -188,9 +218,10 @@ func (l *kept) end(why error, isLost bool) {
 		return
 	}
 	l.err, l.wasLapsed = why, clock() >= l.ends
-	if !l.isEnding {
-		l.isEnding = true
-		close(l.ending)
+	l.isEnding = true
+	l.closeEnding()
+	if l.untie != nil {
+		l.untie()
 	}
 	if isLost {
 		close(l.lost)

@@ -18,7 +18,9 @@ type lifetime struct {
 	// A request needs a connection, and a node limits those of one client. So grants and first
 	// requests for locks take turns. Revocations have their own turns, and wait behind no grant.
 	takes, revocations turns
-	stopHandshakes     context.CancelFunc
+	// Each tied lease has one of these.
+	ties           turns
+	stopHandshakes context.CancelFunc
 
 	// It also guards the keepers and their leases.
 	mutex    sync.Mutex
@@ -35,15 +37,15 @@ func (c *Client) connect(config *tls.Config) {
 	open, stop := context.WithCancel(context.Background())
 	c.http, c.renewing = newHTTP(open, config), newHTTP(open, config)
 	c.life = &lifetime{
-		takes: make(turns, turnsMax), revocations: make(turns, turnsMax), stopHandshakes: stop,
-		calls: map[context.Context]context.CancelFunc{}, keepers: map[credentials]*keeper{},
+		takes: make(turns, turnsMax), revocations: make(turns, turnsMax), ties: make(turns, tiesMax),
+		stopHandshakes: stop, calls: map[context.Context]context.CancelFunc{}, keepers: map[credentials]*keeper{},
 	}
 	c.life.revoked = sync.NewCond(&c.life.mutex)
 }
 
 // Close releases the client's locks and kept leases, ends its held instances, and closes its
-// connections. Followers close their channels. Waits, open calls and later calls fail with
-// ErrClosed as their cause.
+// connections. Followers close their channels, and mirrors end. Waits, open calls and later
+// calls fail with ErrClosed as their cause.
 //
 // Close also closes all copies that share the connections: those of WithTimeout, WithToken and
 // WithLog, and the client that they were made from. A copy with another TLS configuration has

@@ -58,6 +58,10 @@ func (l *Lock) Lost() <-chan struct{} { return l.kept.Lost() }
 // CodeLockLost or CodeUnknownLease, or one that wraps the error of the last renewal, if any.
 func (l *Lock) Err() error { return l.kept.Err() }
 
+// IsTied returns whether the lock is freed at once if this process ends. Otherwise that takes the
+// time to live. The answer can change, as when the node restarts; see Client.WithTiedLeases.
+func (l *Lock) IsTied() bool { return l.kept.isTied() }
+
 // Release releases the lock, and returns when the next client can have it. It first closes Ending.
 // If the lease had already ended, the error has the code CodeUnknownLease. A second Release waits
 // for the first one, or tries again if that has failed.
@@ -175,11 +179,15 @@ func (c *Client) lock(ctx context.Context, name string, options *LockOptions, is
 // Campaign waits until this client leads the election. Then it announces a value to all
 // others, such as an address. The value must not be empty. It waits as Lock does.
 func (c *Client) Campaign(ctx context.Context, name string, value []byte, options *LockOptions) (*Leadership, error) {
-	lock, err := c.newWaiter("the leadership of", name, "/v1/elections/"+escape(name)+"/campaign", value, options).take(ctx)
+	lock, err := c.newCandidate(name, value, options).take(ctx)
 	if err != nil {
 		return nil, err
 	}
 	return &Leadership{lock}, nil
+}
+
+func (c *Client) newCandidate(name string, value []byte, options *LockOptions) *waiter {
+	return c.newWaiter("the leadership of", name, "/v1/elections/"+escape(name)+"/campaign", value, options)
 }
 
 // Observe follows the leader of an election, and the value that the leader announces.

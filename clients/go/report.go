@@ -18,7 +18,8 @@ const (
 // Report is something that a client has noticed; see WithLog. It contains no secret.
 type Report struct {
 	// Warning is true if people should know: a lock or a lease is ending or lost, a release has
-	// failed, a key blocks a wait, or a follower is behind or refused. It is false for retries.
+	// failed, a key blocks a wait, a follower or a mirror is behind or refused, or the program's
+	// work fails or does not stop. It is false for retries.
 	Warning bool
 	// Text is one line for people. It ends with the text of Err.
 	Text string

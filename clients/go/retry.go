@@ -173,14 +173,14 @@ func rank(err error) int {
 
 // wait returns the wait after this number of rounds. Half of it is random. Otherwise
 // all clients of a failed node would reach the next node at the same moment.
-func wait(done int) time.Duration {
-	full := waitFirst
-	for i := 1; i < done && full < waitMax; i++ {
+func wait(done int) time.Duration { return growingWait(done, waitFirst, waitMax) }
+
+func growingWait(done int, first, longest time.Duration) time.Duration {
+	full := first
+	for i := 1; i < done && full < longest; i++ {
 		full *= 2
 	}
-	if full > waitMax {
-		full = waitMax
-	}
+	full = shorter(full, longest)
 	return full/2 + time.Duration(chance()*float64(full)/2)
 }
 
@@ -190,6 +190,13 @@ func shortWait(done int) time.Duration {
 		done = 4
 	}
 	return wait(done)
+}
+
+func shorter(a, b time.Duration) time.Duration {
+	if a < b {
+		return a
+	}
+	return b
 }
 
 func sleep(ctx context.Context, span time.Duration) error {

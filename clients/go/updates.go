@@ -86,23 +86,31 @@ func newKnownEntries(prefix string) knownEntries {
 // untilGap reports the present state and then each change. It calls revisionEnds after the last
 // change of each revision.
 func (k knownEntries) untilGap(f *follower, send func(Update[ConsistentEntry]), revisionEnds func()) {
-	var err error
+	list := func() (uint64, error) { return k.list(f, send) }
+	_ = f.untilGap(k.prefix, list, func(change ChangeKind, entry ConsistentEntry, isLast bool) error {
+		if k.tell(send, change, entry); isLast {
+			revisionEnds()
+		}
+		return nil
+	})
+}
+
+// untilGap calls list, which returns a revision, and then changed for each later change. isLast
+// marks the last change of a revision. An error of either function ends it, and is reported.
+func (f *follower) untilGap(prefix string, list func() (uint64, error), changed func(change ChangeKind, entry ConsistentEntry, isLast bool) error) (err error) {
 	isListed, listedAt := false, uint64(0)
-	f.watch(WatchFilter{AllConsistent: true, ConsistentPrefix: k.prefix}, func(watched Watched) bool {
+	f.watch(WatchFilter{AllConsistent: true, ConsistentPrefix: prefix}, func(watched Watched) bool {
 		switch {
 		case !isListed && watched.Kind == Progress:
 			// The watch opens first, because this event ties it to the cluster. A watch from the
 			// listing's revision could reach a new cluster, and wait there in silence.
-			listedAt, err = k.list(f, send)
+			listedAt, err = list()
 			isListed = err == nil
 		case isListed && watched.Kind == ConsistentChanged && watched.Consistent.Revision > listedAt:
-			k.tell(send, watched.Change, *watched.Consistent)
 			// An id ends with the number of changes that were sent of an unfinished revision.
-			if strings.HasSuffix(watched.ID, ".0") {
-				revisionEnds()
-			}
+			err = changed(watched.Change, *watched.Consistent, strings.HasSuffix(watched.ID, ".0"))
 		}
-		if isListed {
+		if isListed && err == nil {
 			f.served()
 		}
 		return err == nil && watched.Kind != Compacted
@@ -111,6 +119,7 @@ func (k knownEntries) untilGap(f *follower, send func(Update[ConsistentEntry]), 
 		f.report(err)
 	}
 	f.failures++
+	return err
 }
 
 // list reports how the present entries differ from the known ones, and returns their revision.
@@ -161,34 +170,49 @@ func (k knownEntries) tell(send func(Update[ConsistentEntry]), change ChangeKind
 // no longer selected counts as deleted. Changes in quick succession can arrive as one. After
 // and Wait are ignored. For failed and the end of the channel, see Follow.
 func (c *Client) FollowServices(ctx context.Context, selected ServiceQuery, failed func(error) bool) <-chan Update[Instance] {
-	round, limit := c.poll(followWait, c.timeout)
-	selected.After, selected.Wait = 0, round
-	var known []Instance
+	selected.After = 0
+	known := &knownInstances{selected: selected}
 	return follow(ctx, c, followerOf("the service", selected.Name), failed, func(f *follower, send func(Update[Instance])) {
-		request, timeout := selected.call(), limit
-		request.follows = true
-		if selected.After == 0 && c.timeout < limit {
-			timeout = c.timeout
-		}
-		list, err := do[InstanceList](f.ctx, c, request, timeout)
-		if err != nil {
-			f.failures++
-			f.report(err)
-			return
-		}
-		f.served()
-		updates := differences(known, list.Instances)
-		if selected.After == 0 || len(updates) > 0 {
+		isFirst := known.selected.After == 0
+		updates, isAnswered := known.ask(f)
+		if isAnswered && (isFirst || len(updates) > 0) {
 			updates = append(updates, Update[Instance]{Complete: true})
-		} else {
-			// A node that is stopping answers without waiting.
-			f.failures = 1
 		}
-		known, selected.After = list.Instances, list.Index
 		for _, update := range updates {
 			send(update)
 		}
 	})
+}
+
+// knownInstances has the latest answer to a query, whose After is the index of that answer.
+type knownInstances struct {
+	selected ServiceQuery
+	list     []Instance
+}
+
+// ask waits for another answer, and returns the differences.
+func (k *knownInstances) ask(f *follower) (updates []Update[Instance], isAnswered bool) {
+	c := f.client
+	round, limit := c.poll(followWait, c.timeout)
+	if k.selected.After == 0 && c.timeout < limit {
+		limit = c.timeout
+	}
+	k.selected.Wait = round
+	request := k.selected.call()
+	request.follows = true
+	list, err := do[InstanceList](f.ctx, c, request, limit)
+	if err != nil {
+		f.failures++
+		f.report(err)
+		return nil, false
+	}
+	f.served()
+	if updates = differences(k.list, list.Instances); k.selected.After != 0 && len(updates) == 0 {
+		// A node that is stopping answers without waiting.
+		f.failures = 1
+	}
+	k.list, k.selected.After = list.Instances, list.Index
+	return updates, true
 }
 
 // differences has the deletions first, because an id can pass to another service.

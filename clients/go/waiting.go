@@ -23,7 +23,7 @@ const (
 	abandonMax = time.Second
 )
 
-// waiter is one call of Lock, TryLock or Campaign.
+// waiter is one call of Lock, TryLock, Campaign, Lead or Once.
 type waiter struct {
 	client *Client
 	// What people call the lock, such as `lock "a"`.
@@ -34,6 +34,11 @@ type waiter struct {
 	ttl   time.Duration
 	// Whether it takes the lock only if it is free.
 	isTry bool
+	// Whether it ties its leases.
+	ties bool
+	// Whether it outlasts an outage even before its first grant. The caller gets no error then, so
+	// the waiter warns, once for each outage.
+	outlasts, hasWarned bool
 	// The blocking keys that it has reported.
 	reported map[string]bool
 }
@@ -41,7 +46,7 @@ type waiter struct {
 func (c *Client) newWaiter(kind, name, path string, value []byte, options *LockOptions) *waiter {
 	w := &waiter{
 		client: c, title: fmt.Sprintf("%s %q", kind, name), path: path, query: url.Values{},
-		value: value, ttl: lockTTL, reported: map[string]bool{},
+		value: value, ttl: lockTTL, ties: c.tying == tieAll, reported: map[string]bool{},
 	}
 	if options != nil && options.TTL > 0 {
 		w.ttl = options.TTL
@@ -55,9 +60,13 @@ func (w *waiter) take(ctx context.Context) (*Lock, error) {
 	ctx, cancel := c.life.bind(ctx)
 	defer cancel()
 	for isFirst := true; ; isFirst = false {
-		lease, err := w.grant(ctx, isFirst)
+		lease, err := w.grant(ctx, isFirst && !w.outlasts)
 		if err != nil {
 			return nil, err
+		}
+		if w.ties {
+			// A dead waiter would block the queue, too.
+			lease.tie(ctx, w.title)
 		}
 		lock, err := w.queue(ctx, lease)
 		if err == nil {
@@ -122,6 +131,7 @@ func (w *waiter) queue(ctx context.Context, lease *kept) (*Lock, error) {
 			}
 		}
 		if err == nil {
+			w.hasWarned = false
 			if err := lease.hold(w.title, held.Key, held.Token); err != nil {
 				return nil, err
 			}
@@ -129,7 +139,7 @@ func (w *waiter) queue(ctx context.Context, lease *kept) (*Lock, error) {
 		}
 		isHeld := CodeOf(err) == CodeLockHeld
 		if isHeld {
-			failures = 0
+			failures, w.hasWarned = 0, false
 			w.reportBlocker(err)
 		}
 		if w.isTry || !isHeld && !MayPass(err) {
@@ -187,7 +197,12 @@ func (w *waiter) reportBlocker(err error) {
 
 // pause waits after an error, and returns false if the context has ended.
 func (w *waiter) pause(ctx context.Context, failures int, err error) bool {
-	if ctx.Err() == nil {
+	switch {
+	case ctx.Err() != nil:
+	case w.outlasts && !w.hasWarned:
+		w.hasWarned = true
+		w.client.log.warn(err, "the wait for %s is disturbed, and goes on", w.title)
+	default:
 		w.client.log.debug(err, "still waiting for %s", w.title)
 	}
 	return sleep(ctx, shortWait(failures)) == nil

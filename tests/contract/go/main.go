@@ -26,6 +26,9 @@ type player struct {
 	client *dui.Client
 	// By name: the *dui.Lock that was last held, and the context.CancelFunc of a wait or follower.
 	locks, cancels sync.Map
+	// By name: the context.CancelFunc that makes the work of lead return, the *dui.Mirror, and the
+	// *dui.ServiceMirror.
+	returns, mirrors, services sync.Map
 	// The clients that hold instances. Only the goroutine that reads commands uses this.
 	holders []*dui.Client
 }
@@ -60,14 +63,32 @@ func (p *player) start(command, name string, rest []string) {
 		if cancel, has := p.cancels.Load(name); has {
 			cancel.(context.CancelFunc)()
 		}
-	case "release":
-		go p.release(name)
-	case "check":
-		answer := "no"
-		if lock, has := p.locks.Load(name); has && lock.(*dui.Lock).Err() == nil {
-			answer = "yes"
+	case "lead":
+		go p.lead(p.cancellable(name), name, seconds(rest[0]), strings.Join(rest[1:], ""))
+	case "once":
+		go p.once(p.cancellable(name), name, seconds(rest[0]), seconds(rest[1]), len(rest) > 2)
+	case "mirror":
+		go p.mirror(p.cancellable(name), name)
+	case "await":
+		go p.await(name, uint64(number(rest[0])))
+	case "age":
+		if mirror := p.mirrorOf(name); mirror != nil {
+			say("age", name, fmt.Sprintf("%.3f", mirror.Age().Seconds()))
 		}
-		say("certain", name, answer)
+	case "pick":
+		go p.pick(name)
+	case "release":
+		if end, leads := p.returns.Load(name); leads {
+			end.(context.CancelFunc)()
+		} else {
+			go p.release(name)
+		}
+	case "tied":
+		lock, has := p.locks.Load(name)
+		say("tied", name, yesOrNo(has && lock.(*dui.Lock).IsTied()))
+	case "check":
+		lock, has := p.locks.Load(name)
+		say("certain", name, yesOrNo(has && lock.(*dui.Lock).Err() == nil))
 	case "many":
 		go p.many(name, int(number(rest[0])), seconds(rest[1]))
 	case "follow":
@@ -249,14 +270,23 @@ func say(words ...any) {
 	fmt.Printf("%d.%06d %s\n", now/1e6, now%1e6, line)
 }
 
-func fail(name string, err error) {
-	code := string(dui.CodeOf(err))
+func fail(name string, err error) { say("failed", name, codeOf(err), err) }
+
+func codeOf(err error) string {
 	if errors.Is(err, context.Canceled) {
-		code = "cancelled"
-	} else if code == "" {
-		code = "-"
+		return "cancelled"
 	}
-	say("failed", name, code, err)
+	if code := dui.CodeOf(err); code != "" {
+		return string(code)
+	}
+	return "-"
+}
+
+func yesOrNo(is bool) string {
+	if is {
+		return "yes"
+	}
+	return "no"
 }
 
 func number(text string) float64 {
