@@ -53,6 +53,25 @@ def say_state(prefix: str, state: dict[str, bytes], updates: list[Any]) -> None:
     say("state", prefix, ",".join(f"{key}={value.decode()}" for key, value in sorted(state.items())))
 
 
+def words_of(snapshot: Any) -> str:
+    """The revision and the entries of a mirror."""
+    return f"{snapshot.revision} " + ",".join(f"{key}={value.decode()}" for key, value in snapshot.items())
+
+
+def say_mirrored(prefix: str, first: list[Any], snapshot: Any) -> None:
+    """Says the state of a callback. The first one may be no newer than the state that was said after the load."""
+    if not first or first.pop().revision < snapshot.revision:
+        say("state", prefix, words_of(snapshot))
+
+
+def yes(is_so: object) -> str:
+    return "yes" if is_so else "no"
+
+
+class WorkFailed(dui.Error):
+    """The error of work that was told to fail."""
+
+
 def of_first_address(kind: Any) -> Any:
     """Another client from the variables, with only the first address."""
     addresses = os.environ["DUI_ADDR"]

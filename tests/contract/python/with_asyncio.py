@@ -7,12 +7,26 @@ from contextlib import suppress
 from typing import Any
 
 import dui
-from events import Reports, failing, fork, of_first_address, say, say_state, times
+from events import (
+    Reports,
+    WorkFailed,
+    failing,
+    fork,
+    of_first_address,
+    say,
+    say_mirrored,
+    say_state,
+    times,
+    words_of,
+    yes,
+)
 
 CLIENT = dui.AsyncClient.from_env()
 FIRST = of_first_address(dui.AsyncClient)
 FOLLOWERS = Reports().followers
 LOCKS: dict[str, dui.Lock] = {}
+MIRRORS: dict[str, Any] = {}
+SERVICES: dict[str, Any] = {}
 INSTANCES: list[dui.KeptInstance] = []
 TASKS: set[asyncio.Task[None]] = set()
 # For each name: the task of its wait, and the event that lets its holder leave the `with`.
@@ -55,6 +69,81 @@ async def elect(name: str, *words: str) -> None:
     await lock(name, *words, take=lambda name, **options: CLIENT.campaign(name, "player", **options))
 
 
+async def lead(name: str, ttl: str, mode: str = "") -> None:
+    async def work(held: dui.Lock) -> None:
+        leave = LEAVES[name] = asyncio.Event()
+        LOCKS[name] = held
+        say("held", name, held.token)
+        try:
+            if mode == "fails":
+                raise WorkFailed("the work has failed")
+            with suppress(asyncio.CancelledError):
+                await leave.wait()
+            if held.is_ending:
+                say("stop", name)
+            if mode == "deaf":
+                await leave.wait()
+                await write_late(held)
+        finally:
+            LEAVES.pop(name, None)
+            say("idle", name)
+
+    with failing(name):
+        with suppress(asyncio.CancelledError):
+            await CLIENT.lead(name, work, ttl=float(ttl))
+        say("ended", name)
+
+
+async def write_late(held: dui.Lock) -> None:
+    try:
+        await CLIENT.put_consistent(f"{held.name}.late", "late", lock=held)
+        say("wrote", held.name, "yes")
+    except dui.Error as error:
+        say("wrote", held.name, getattr(error, "code", "-"))
+
+
+async def once(name: str, cooldown: str, seconds: str, mode: str = "") -> None:
+    async def work(held: dui.Lock) -> None:
+        LOCKS[name] = held
+        say("held", name, held.token)
+        try:
+            await asyncio.sleep(float(seconds))
+        except asyncio.CancelledError:
+            say("stop", name)
+            raise
+        if mode == "fails":
+            raise WorkFailed("the work has failed")
+
+    with failing(name):
+        say("ran", name, yes(await CLIENT.once(name, float(cooldown), work)))
+
+
+async def mirror(prefix: str) -> None:
+    async def changed(snapshot: Any) -> None:
+        say_mirrored(prefix, first, snapshot)
+
+    with failing(prefix):
+        with suppress(asyncio.CancelledError):
+            async with await CLIENT.mirror(prefix, on_change=changed) as MIRRORS[prefix]:
+                first = [MIRRORS[prefix].snapshot()]
+                say("state", prefix, words_of(first[0]))
+                await asyncio.Event().wait()
+        say("ended", prefix)
+
+
+async def await_revision(prefix: str, revision: str) -> None:
+    with failing(prefix):
+        await MIRRORS[prefix].wait_for(int(revision))
+        say("awaited", prefix, words_of(MIRRORS[prefix].snapshot()))
+
+
+async def pick(name: str) -> None:
+    with failing(name):
+        if name not in SERVICES:
+            SERVICES[name] = await CLIENT.mirror_service(name)
+        say("picked", name, instance.port if (instance := SERVICES[name].pick()) else "-")
+
+
 async def many(prefix: str, count: str, ttl: str) -> None:
     async def one(name: str) -> bool:
         with failing(name):
@@ -91,7 +180,7 @@ async def hold(name: str) -> None:
 
 
 async def leave_all() -> None:
-    for each in [*LOCKS.values(), *FOLLOWERS.values(), *INSTANCES, FIRST, CLIENT]:
+    for each in [*LOCKS.values(), *FOLLOWERS.values(), *MIRRORS.values(), *INSTANCES, FIRST, CLIENT]:
         await each.__aexit__(None, None, None)
 
 
@@ -111,8 +200,23 @@ async def close(_: str) -> None:
     say("closed", "-")
 
 
-WAITING: dict[str, Any] = {"lock": lock, "elect": elect, "follow": follow, "observe": observe}
-OTHERS: dict[str, Any] = {"many": many, "hold": hold, "fork": forked, "close": close}
+WAITING: dict[str, Any] = {
+    "lock": lock,
+    "elect": elect,
+    "follow": follow,
+    "observe": observe,
+    "lead": lead,
+    "once": once,
+    "mirror": mirror,
+}
+OTHERS: dict[str, Any] = {
+    "many": many,
+    "hold": hold,
+    "fork": forked,
+    "close": close,
+    "await": await_revision,
+    "pick": pick,
+}
 
 
 def play(line: str) -> None:
@@ -121,6 +225,10 @@ def play(line: str) -> None:
         say("ready", "-")
     elif command == "check":
         say("certain", name, "yes" if name in LOCKS and LOCKS[name].is_certain else "no")
+    elif command == "tied":
+        say("tied", name, yes(name in LOCKS and LOCKS[name].is_tied))
+    elif command == "age":
+        say("age", name, f"{MIRRORS[name].age:.3f}")
     elif command == "release":
         leave = LEAVES.pop(name, None)
         leave.set() if leave else say("released", name)

@@ -14,7 +14,19 @@ from contextlib import suppress
 from typing import Any
 
 import dui
-from events import Reports, failing, fork, of_first_address, say, say_state, times
+from events import (
+    Reports,
+    WorkFailed,
+    failing,
+    fork,
+    of_first_address,
+    say,
+    say_mirrored,
+    say_state,
+    times,
+    words_of,
+    yes,
+)
 
 CLIENT = dui.Client.from_env()
 FIRST = of_first_address(dui.Client)
@@ -23,6 +35,8 @@ LOCKS: dict[str, dui.Lock] = {}
 THREAD = threading.local()
 # The last release has no such function.
 LEFT: Callable[[float], float] = vars(dui.waiting).get("left", float)
+MIRRORS: dict[str, Any] = {}
+SERVICES: dict[str, Any] = {}
 INSTANCES: list[dui.KeptInstance] = []
 # For each name: how to end its wait, and the event that lets its holder leave the `with`.
 CANCELS: dict[str, Callable[[], object]] = {}
@@ -79,6 +93,81 @@ def elect(name: str, *words: str) -> None:
     lock(name, *words, take=lambda name, **options: CLIENT.campaign(name, "player", **options))
 
 
+def lead(name: str, stop: threading.Event, ttl: str, mode: str = "") -> None:
+    def work(held: dui.Lock) -> None:
+        leave = LEAVES[name] = threading.Event()
+        LOCKS[name] = held
+        say("held", name, held.token)
+        try:
+            if mode == "fails":
+                raise WorkFailed("the work has failed")
+            while not leave.is_set() and not held.ending(0.02):
+                pass
+            if held.is_ending:
+                say("stop", name)
+            if mode == "deaf":
+                leave.wait()
+                write_late(held)
+        finally:
+            LEAVES.pop(name, None)
+            say("idle", name)
+
+    with failing(name):
+        CLIENT.lead(name, work, ttl=float(ttl), stop=stop)
+        say("ended", name)
+
+
+def write_late(held: dui.Lock) -> None:
+    try:
+        CLIENT.put_consistent(f"{held.name}.late", "late", lock=held)
+        say("wrote", held.name, "yes")
+    except dui.Error as error:
+        say("wrote", held.name, getattr(error, "code", "-"))
+
+
+def once(name: str, stop: threading.Event, cooldown: str, seconds: str, mode: str = "") -> None:
+    def work(held: dui.Lock) -> None:
+        LOCKS[name] = held
+        say("held", name, held.token)
+        if held.ending(float(seconds)):
+            say("stop", name)
+        if mode == "fails":
+            raise WorkFailed("the work has failed")
+
+    with failing(name):
+        say("ran", name, yes(CLIENT.once(name, float(cooldown), work, stop=stop)))
+
+
+def mirror(prefix: str, stop: threading.Event) -> None:
+    first: list[Any] = []
+    said = threading.Event()
+
+    def changed(snapshot: Any) -> None:
+        said.wait()
+        say_mirrored(prefix, first, snapshot)
+
+    with failing(prefix):
+        with CLIENT.mirror(prefix, on_change=changed) as MIRRORS[prefix]:
+            first.append(MIRRORS[prefix].snapshot())
+            say("state", prefix, words_of(first[0]))
+            said.set()
+            stop.wait()
+        say("ended", prefix)
+
+
+def await_revision(prefix: str, revision: str) -> None:
+    with failing(prefix):
+        MIRRORS[prefix].wait_for(int(revision))
+        say("awaited", prefix, words_of(MIRRORS[prefix].snapshot()))
+
+
+def pick(name: str) -> None:
+    with failing(name):
+        if name not in SERVICES:
+            SERVICES[name] = CLIENT.mirror_service(name)
+        say("picked", name, instance.port if (instance := SERVICES[name].pick()) else "-")
+
+
 def many(prefix: str, count: str, ttl: str) -> None:
     names = [f"{prefix}{number}" for number in range(int(count))]
     taken: list[dui.Lock] = []
@@ -129,7 +218,7 @@ def hold(name: str) -> None:
 def forked(_: str) -> None:
     if not (child := fork()):
         with suppress(BaseException):
-            for each in [*LOCKS.values(), *FOLLOWERS.values(), *INSTANCES, FIRST, CLIENT]:
+            for each in [*LOCKS.values(), *FOLLOWERS.values(), *MIRRORS.values(), *INSTANCES, FIRST, CLIENT]:
                 each.__exit__(None, None, None)
         os._exit(0)
     os.waitpid(child, 0)
@@ -142,7 +231,15 @@ def close(_: str) -> None:
     say("closed", "-")
 
 
-OTHERS: dict[str, Callable[..., None]] = {"many": many, "hold": hold, "fork": forked, "close": close}
+OTHERS: dict[str, Callable[..., None]] = {
+    "many": many,
+    "hold": hold,
+    "fork": forked,
+    "close": close,
+    "await": await_revision,
+    "pick": pick,
+}
+STOPPABLE: dict[str, Callable[..., None]] = {"lead": lead, "once": once, "mirror": mirror}
 
 
 def play(line: str) -> None:
@@ -151,6 +248,14 @@ def play(line: str) -> None:
         say("ready", "-")
     elif command == "check":
         say("certain", name, "yes" if name in LOCKS and LOCKS[name].is_certain else "no")
+    elif command == "tied":
+        say("tied", name, yes(name in LOCKS and LOCKS[name].is_tied))
+    elif command == "age":
+        say("age", name, f"{MIRRORS[name].age:.3f}")
+    elif command in STOPPABLE:
+        stop = threading.Event()
+        CANCELS[name] = stop.set
+        spawn(STOPPABLE[command], name, stop, *words)
     elif command == "release":
         leave = LEAVES.pop(name, None)
         leave.set() if leave else say("released", name)

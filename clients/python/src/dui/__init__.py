@@ -16,6 +16,8 @@ out, the client repeats it only if it is idempotent. All requests are, except `p
 `abandon_bootstrap` and the `recover_…` methods. Writes of consistent entries have an id, so the
 managers do each of them only once.
 
+`lead` and `once` run a function on one replica at a time, and `mirror` keeps entries in memory.
+
 A lock gives two signals: `ending` asks its holder to stop the work, and `lost` says that another
 client may have it. The client reports losses, outages and retries to the logger `dui`.
 
@@ -30,8 +32,10 @@ from .errors import *
 from .held_instance import *
 from .keeping import *
 from .lock import *
+from .mirror import *
 from .monitoring import *
 from .registration import *
+from .snapshot import *
 from .types import *
 from .updates import *
 from .watch import *

@@ -60,6 +60,7 @@ class Api(
         ca_file: str | None = None,
         certificate_files: tuple[str, str] | None = None,
         timeout: float = TIMEOUT_S,
+        tied_leases: bool | None = None,
     ) -> None:
         """A client of the nodes at these addresses.
 
@@ -71,6 +72,11 @@ class Api(
         certificate and its key, for nodes that accept a certificate instead of a token.
         With `ca_file`, an address without a scheme uses TLS, unless it is on loopback. With
         `certificate_files`, it always does, and an `http://` address is a `BadAddress`.
+
+        A node ends a *tied* lease as soon as it has proof that this process has ended. By default,
+        the leases of `lead` and `once` are tied. With `tied_leases=True`, so are those of `lock`,
+        `try_lock`, `campaign` and `keep_lease`, and with False none. Behind a proxy or NAT, there is
+        no proof, and the time to live decides. `is_tied` of a lock says which is the case.
         """
         nodes = Nodes(addresses, has_ca=ca_file is not None, has_certificate=bool(certificate_files))
         if token is not None:
@@ -81,6 +87,7 @@ class Api(
         self._runtime = self._kind()
         context = tls.context(ca_file, certificate_files, needed=nodes.have_tls)
         self._exchange = Exchange(self._runtime, nodes, token, context)
+        self._exchange.tied_leases = tied_leases
         self._keeper = PerProcess(partial(Keeper, self._exchange, self._agreed_s_max))
 
     @classmethod
@@ -92,7 +99,8 @@ class Api(
         `DUI_TOKEN`, or else `DUI_TOKEN_FILE`. `DUI_CA_FILE`, `DUI_CLIENT_CERT` and `DUI_CLIENT_KEY`
         name the files for TLS. It sends nothing, and raises `BadEnvironment`, which names the variable.
         If a node refuses the token of the file, the client reads the file again. With
-        `DUI_SERVER_NAME`, certificates must have that name instead of the address.
+        `DUI_SERVER_NAME`, certificates must have that name instead of the address. `DUI_TIED_LEASES`
+        is `true` or `false`, for `tied_leases`.
         """
         token, ca_file, pair = environment.token(), environment.variable("DUI_CA_FILE"), environment.certificate_files()
         try:
@@ -109,6 +117,7 @@ class Api(
             raise BadEnvironment(f"{', or '.join(names)}: {why}") from why
         client._exchange.nodes.begin_with_first()
         client._exchange.server_name = environment.variable("DUI_SERVER_NAME")
+        client._exchange.tied_leases = environment.tied_leases()
         if path := environment.token_file():
             client._exchange.token_file = os.path.abspath(path)
         return client

@@ -59,8 +59,8 @@ class Connection:
 
     async def request(
         self, method: str, path: str, headers: Mapping[str, str], body: bytes, until: float
-    ) -> h11.Response:
-        """Sends a request, and returns the head of its answer."""
+    ) -> h11.Response | h11.InformationalResponse:
+        """Sends a request, and returns the head of its answer, or of a switch of the protocol."""
         length = {"content-length": str(len(body))} if body or method in ("POST", "PUT") else {}
         fields = {"host": self._authority, **length, **headers}
         head = self._http.send(h11.Request(method=method, target=path, headers=list(fields.items()))) or b""
@@ -73,7 +73,8 @@ class Connection:
                 for at in range(PIECE_BYTES, len(body), PIECE_BYTES):
                     await self._write(body[at : at + PIECE_BYTES], until)
             while not isinstance(event := await self._event(until), h11.Response):
-                pass
+                if isinstance(event, h11.InformationalResponse) and event.status_code == 101:
+                    break
             return event
 
     async def next(self, until: float) -> bytes:
@@ -163,11 +164,15 @@ class Connection:
             sock = self._socket = socket.socket(family, socket.SOCK_STREAM)
         sock.setblocking(False)
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self._prepare(sock, target[0])
         with suppress(BlockingIOError):
             sock.connect(target)
         await self._ready(True, until)
         if code := sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
             raise OSError(code, os.strerror(code))
+
+    def _prepare(self, sock: socket.socket, host: str) -> None:
+        """Sets up a socket before it connects to this IP address."""
 
     async def _shake_hands(self, tls: ssl.SSLObject, until: float) -> None:
         while True:

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 from .asking import Asking, octets, unless_unknown
+from .entries_feed import EntriesFeed
 from .exchange import JSON
 from .lock import Lock
+from .mirror import Mirror
 from .paths import path_of, with_query
+from .snapshot import Snapshot
 from .types import Compare, ConsistentEntry, ConsistentList, ConsistentWritten, TxnOperation, TxnResult
 from .updates import ConsistentEntries, ConsistentFollow, RevisionsFollow
 from .waiting import both
@@ -114,6 +117,20 @@ class Consistent(Asking):
         and after a gap one with all differences. It always retries, as `follow` with `retry`.
         """
         return RevisionsFollow(self, prefix)
+
+    @both
+    async def mirror(self, prefix: str = "", *, on_change: Callable[[Snapshot], object] | None = None) -> Mirror:
+        """A live copy of the consistent entries whose keys begin with `prefix`. Reads make no request.
+
+        It returns when the entries are loaded. No later error ends the mirror: see its `error` and
+        `age`. It ends with `close`, `with` or the client. It holds at most 100,000 entries and 64 MiB,
+        and the error beyond that is `TooLarge`.
+
+        `on_change` gets the snapshot after each change, on a thread or task of its own. While it runs,
+        further changes become one. In a forked child, the first read starts the mirror again. There, a
+        `Client` waits for a fresh state, at most for its `timeout`.
+        """
+        return await Mirror(self, lambda: EntriesFeed(self, prefix), on_change)._open()
 
     @both
     async def txn(

@@ -74,6 +74,13 @@ def token_of_file(path: str) -> str | None:
     return next((line for line in lines if line and ":" not in line), None)
 
 
+def tied_leases() -> bool | None:
+    given = variable("DUI_TIED_LEASES")
+    if given not in (None, "true", "1", "false", "0"):
+        raise BadEnvironment(f"DUI_TIED_LEASES: {given!r} is neither true nor false")
+    return None if given is None else given in ("true", "1")
+
+
 def certificate_files() -> tuple[str, str] | None:
     certificate, key = variable("DUI_CLIENT_CERT"), variable("DUI_CLIENT_KEY")
     if certificate and key:

@@ -7,7 +7,7 @@ from typing import Any, Literal, Optional
 
 __all__ = [
     "BadAddress", "BadCertificate", "BadEnvironment", "BadToken", "Broken", "Closed", "Code", "Error",
-    "NoAnswer", "NotUnderstood", "Problem", "Timeout", "Unreachable", "Untrusted",
+    "NoAnswer", "NotUnderstood", "Problem", "Timeout", "TooLarge", "Unreachable", "Untrusted",
 ]  # fmt: skip
 
 
@@ -16,7 +16,7 @@ class Error(Exception):
 
     The error is a `Problem` if a node has refused the request, and a `NoAnswer` otherwise.
     `BadToken`, `BadCertificate` and `BadEnvironment` come from a constructor of a client, and
-    `Closed` from a client that is closed.
+    `Closed` from a client that is closed. `TooLarge` comes from a mirror.
     """
 
     @property
@@ -48,6 +48,10 @@ class BadCertificate(Error):
 
 class BadEnvironment(Error):
     """A variable, or the file that it names, is not valid."""
+
+
+class TooLarge(Error):
+    """A prefix has more entries or bytes than a mirror holds."""
 
 
 class NoAnswer(Error):
@@ -161,6 +165,8 @@ Code = Literal[
     "wrong_method",
     "ambiguous_name",
     "lock_held",
+    "job_skipped",
+    "not_direct",
     "member_alive",
     "forget_self",
     "not_parted",

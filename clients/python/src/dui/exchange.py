@@ -65,6 +65,8 @@ class Call:
     until: float = math.inf
     # By default, only the end of the client interrupts the call.
     scope: Scope | None = None
+    # The type of its connection, if it needs one of its own.
+    connection: type[Connection] | None = None
 
 
 class Exchange:
@@ -74,6 +76,7 @@ class Exchange:
         self.nodes = nodes
         self.token_file: str | None = None
         self.server_name: str | None = None
+        self.tied_leases: bool | None = None
         self._token = token
         self._context = context
         self._request_ids = RequestIds()
@@ -169,7 +172,7 @@ class Exchange:
         if not limit:
             raise Timeout(address, "the time that was left")
         pool = self._pool.get()
-        connection = pool.take(address, scope)
+        connection = pool.take(address, scope, call.connection)
         body = Body(pool, connection, limit)
         try:
             with explained(connection, limit):
@@ -182,7 +185,7 @@ class Exchange:
             body.close()
             raise
         body.headers = {name.decode(): value.decode("latin-1") for name, value in head.headers}
-        if 200 <= head.status_code < 300:
+        if head.status_code < 300:
             return body
         try:
             problem = await body.json(Problem)
@@ -196,7 +199,7 @@ class Body:
 
     def __init__(self, pool: Pool, connection: Connection, limit: float) -> None:
         self._pool = pool
-        self._connection = connection
+        self.connection = connection
         self._closed = Signal()
         self._limit = limit
         self.address = connection.address
@@ -210,8 +213,8 @@ class Body:
 
     async def next(self) -> bytes:
         """The next bytes. Empty at the end."""
-        with explained(self._connection, self._limit):
-            return await self._connection.next(min(now() + self._limit, self.until))
+        with explained(self.connection, self._limit):
+            return await self.connection.next(min(now() + self._limit, self.until))
 
     async def whole(self) -> bytes:
         """All bytes."""
@@ -248,13 +251,13 @@ class Body:
     def close(self) -> None:
         """Only the reader may call this. Others end the scope of the call."""
         if self._closed.set():
-            self._pool.give_back(self._connection)
+            self._pool.give_back(self.connection)
 
     def __del__(self) -> None:
         # A program can drop a stream without closing it. The collector can run inside the pool's
         # methods, so the connection must not become idle.
         if not self._closed.is_set:
-            self._connection.close()
+            self.connection.close()
             self.close()
 
 

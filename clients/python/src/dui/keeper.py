@@ -22,6 +22,7 @@ from .lock_watch import Failure, LockWatch, OlderNodes, body_of
 from .nodes import long_poll
 from .reports import LOG
 from .signals import Signal, now
+from .tie import Ties
 from .types import Lease
 
 # Divisors of the time to live: for how early a lease goes along with another one, for the silence
@@ -51,6 +52,7 @@ class Keeper:
         self.limit = limit
         # The same for a try that should leave a silent node as soon as a wait does.
         self.try_s = min(sum(long_poll(exchange.nodes, 0, limit)), limit)
+        self.ties = Ties(exchange, self.try_s)
         self._scope = self.process.scope()
         self._leases: set[Kept] = set()
         self._older = OlderNodes()

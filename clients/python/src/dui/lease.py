@@ -47,7 +47,9 @@ class Kept:
         self.what = what or f"the lease {lease.id}"
         # Its item in the body of a renewal or a watch.
         self.json = json.dumps({"id": lease.id})
-        self.is_held = False
+        self.is_held = self.is_tied = False
+        # The program was warned that the lease has no tie.
+        self.untied = Signal()
         self.ends = asked + self.ttl
         self.ending, self.lost = Signal(), Signal()
         # The state of its renewal: when to send one, and which round of the keeper has it.
@@ -61,7 +63,7 @@ class Kept:
         self._given_up = Signal()
         # The end of the revocation that `give_up` has asked for, and whether the lease is known to be gone.
         self._tried, self._is_revoked = Signal(), False
-        self._is_reported = False
+        self._is_reported = self._is_asked_to_stop = False
 
     @property
     def is_certain(self) -> bool:
@@ -70,6 +72,13 @@ class Kept:
     @property
     def is_ending(self) -> bool:
         return self._has(self.ending)
+
+    @property
+    def is_in_danger(self) -> bool:
+        """Whether it is ending for another reason than `ask_to_stop`."""
+        if self._is_asked_to_stop:
+            return not self.is_certain or now() >= self.ends - self.ttl / NOTICE
+        return self.is_ending
 
     @property
     def next_signal(self) -> float:
@@ -95,6 +104,12 @@ class Kept:
         self.json = json.dumps({"id": self.id, "key": key, "token": token})
         self.hold()
         self._keeper.watch(self)
+
+    def ask_to_stop(self) -> None:
+        """Gives the signal `ending`, and goes on with the renewals."""
+        if not self.is_ending:
+            self._is_asked_to_stop = True
+            self.ending.set()
 
     def read_clock(self) -> None:
         if now() < self.next_signal:

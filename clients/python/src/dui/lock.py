@@ -44,6 +44,11 @@ class Leased:
         """Whether the work that relies on it must stop now. See `ending`."""
         return self._kept.is_ending
 
+    @property
+    def is_tied(self) -> bool:
+        """Whether a node would end it at once if this process died now. Otherwise its time to live decides."""
+        return self._kept.is_tied and self._kept.is_certain
+
     def ending(self, timeout: float | None = None) -> Any:
         """Waits until the work must stop: only a third of the time to live is certain, or it is lost.
 

@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from .asking import Asking, octets
+from .calling import check_function
 from .errors import Problem
 from .exchange import Call
+from .job import Job
 from .keeper import Keeper
 from .keeping import KeptLease
+from .leading import Leading
 from .lock import Leadership, Lock, Observe
 from .paths import duration, escape, with_query
 from .process import PerProcess
 from .types import ElectionList, Lease, LeaseList, LockList, LockQueue
 from .waiter import Waiter
 from .waiting import both
+from .work import Event, Stop, identity
 
 
 class Locking(Asking):
@@ -90,6 +96,55 @@ class Locking(Asking):
         path = f"/v1/elections/{escape(name)}/campaign"
         waiter = Waiter(self._keeper.get(), f"the leadership of {name!r}", ttl, wait)
         return Leadership(self, *await waiter.take(path, octets(value)))
+
+    @both
+    async def lead(
+        self,
+        name: str,
+        work: Callable[[Leadership], object],
+        *,
+        ttl: float = 10.0,
+        value: bytes | str | None = None,
+        stop: Event | None = None,
+    ) -> None:
+        """Runs `work` whenever this client leads the election, so that it runs on one replica at a time.
+
+        The work gets the leadership, and has to return when that `is_ending`. An `AsyncClient` also
+        cancels the work's task, or gives a plain function a thread. After the work, the client
+        releases, and stands again. An exception of the work is logged, and the pause grows up to 30 s.
+        `value` is what the leader announces, by default `HOSTNAME:PID`.
+
+        It returns when the event `stop` is set, as by a signal handler, or the client is closed.
+        `stop` and a cancellation ask the work to stop, and keep the leadership until it has returned.
+        It outlasts all errors that may pass, and raises the others.
+        """
+        check_function(self._runtime, work)
+        keeper, announced = self._keeper.get(), octets(identity() if value is None else value)
+        await Leading(self, keeper, name, announced, ttl, Stop(keeper.process, stop)).lead(work)
+
+    @both
+    async def once(
+        self,
+        name: str,
+        cooldown: float,
+        work: Callable[[Lock], object],
+        *,
+        ttl: float = 10.0,
+        wait: float | None = None,
+        stop: Event | None = None,
+    ) -> bool:
+        """Runs `work` under the lock `name`, unless a run has begun in the last `cooldown` seconds.
+
+        Returns whether it ran. The run is recorded as one of `dui lock --cooldown`. An exception of
+        the work makes it a failed run, and is raised again. `stop` and a cancellation make it a failed
+        run, too. If the lock was ending when the work returned, the error is a `Problem` with the code
+        `lock_lost`. See `lead` for the work and `stop`, and `lock` for `ttl` and `wait`.
+        """
+        check_function(self._runtime, work)
+        if cooldown < 0:
+            raise ValueError(f"the cooldown is {cooldown} s: give 0 or more")
+        keeper = self._keeper.get()
+        return await Job(self, keeper, name, cooldown, Stop(keeper.process, stop)).once(work, ttl, wait)
 
     def observe(self, name: str, *, retry: bool = False) -> Observe:
         """Follows the leaders of an election. See `follow` for `retry`."""

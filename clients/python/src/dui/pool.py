@@ -30,13 +30,16 @@ class Pool:
         self._queue: OrderedDict[Signal, None] = OrderedDict()
         process.ended.listen(self._expire)
 
-    def take(self, address: str, scope: Scope) -> Connection:
-        """An idle connection, or one that is not yet open. The end of the scope closes it, until `give_back`."""
+    def take(self, address: str, scope: Scope, kind: type[Connection] | None = None) -> Connection:
+        """An idle connection, or one that is not yet open. The end of the scope closes it, until `give_back`.
+
+        With `kind`, it is always a new one of this type.
+        """
         scope.check()
         self._expire()
-        while (connection := self._newest(address)) and not connection.is_quiet():
+        while (connection := None if kind else self._newest(address)) and not connection.is_quiet():
             connection.close()
-        connection = connection or Connection(address, scope)
+        connection = connection or (kind or Connection)(address, scope)
         connection.scope = scope
         for signal in scope.signals:
             signal.listen(connection.close)

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
 
 from .asking import Asking
 from .exchange import JSON, Call
+from .feed import InstancesFeed
 from .held_instance import HeldInstance, hold
 from .keeping import KeptInstance
+from .mirror import ServiceMirror
 from .paths import duration, escape, with_query
 from .registration import Registration
 from .types import CheckStatus, Instance, InstanceList
@@ -49,6 +52,16 @@ class Services(Asking):
         counts as deleted. Changes in quick succession can arrive as one. See `follow` for `retry`.
         """
         return ServicesFollow(self, name, tag, healthy, retry)
+
+    @both
+    async def mirror_service(
+        self, name: str, *, tag: str | None = None, on_change: Callable[[tuple[Instance, ...]], object] | None = None
+    ) -> ServiceMirror:
+        """A live copy of the healthy instances of a service, which can `pick` one. See `mirror`.
+
+        Its `age` is the time since the node's last answer.
+        """
+        return await ServiceMirror(self, lambda: InstancesFeed(self, name, tag), on_change)._open()
 
     @both
     async def register(self, registration: Registration) -> Instance:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -14,7 +15,7 @@ from .nodes import long_poll, pause, worth_another
 from .paths import duration, with_query
 from .process import Scope
 from .reports import LOG
-from .signals import now
+from .signals import Signal, now
 from .types import Lease
 
 # With one node, a client waits for this time, and then asks again. So it notices if its
@@ -25,6 +26,8 @@ ANSWER_LATE_S, RETURN_LATE_S = 1.5, 1.8
 # How long a cancelled caller waits for the revocation.
 CANCELLED_S_MAX = 1.0
 PAUSE_S_MAX = 0.5
+# How long the caller waits for the first attempt to tie its lease.
+TIE_S_MAX = 1.0
 # How often a call that does not wait asks for a lock, if each answer comes too late to count.
 TRIES_MAX = 3
 
@@ -40,12 +43,27 @@ class HeldLock:
 
 
 class Waiter:
-    """One call of `lock`, `campaign` or `keep_lease`. If it fails in any way, its lease ends."""
+    """One call of `lock`, `campaign` or `keep_lease`. If it fails in any way, its lease ends.
 
-    def __init__(self, keeper: Keeper, what: str | None, ttl: float, wait: float | None = None) -> None:
+    `lead` and `once` give `stop`, which ends the wait. Their leases are tied by default. `note` gets
+    each error of an outage that the wait outlasts, and None after an answer.
+    """
+
+    def __init__(
+        self,
+        keeper: Keeper,
+        what: str | None,
+        ttl: float,
+        wait: float | None = None,
+        *,
+        stop: Signal | None = None,
+        note: Callable[[Error | None], None] = lambda _: None,
+    ) -> None:
         self._keeper = keeper
         self._exchange = keeper.exchange
-        self._scope = keeper.process.scope()
+        self._scope = keeper.process.scope(stop) if stop else keeper.process.scope()
+        self._ties = bool(stop) if self._exchange.tied_leases is None else self._exchange.tied_leases
+        self._note = note
         self._what = what
         self._ttl = ttl
         self._waits = wait is None or wait > 0
@@ -93,6 +111,7 @@ class Waiter:
                 lease = self._lease or await self._grant()
                 if held := await self._round(lease, path, value):
                     lease.hold_lock(held.key, held.token)
+                    self._note(None)
                     return held, lease
                 if not self._waits and tries >= TRIES_MAX:
                     raise Timeout(self._exchange.nodes.current, "half of the time to live")
@@ -100,6 +119,7 @@ class Waiter:
             except Error as error:
                 if isinstance(error, Problem) and error.code == "lock_held":
                     self._is_queued, failures = True, 0
+                    self._note(None)
                     self._report_blockers(error)
                     if now() >= self._deadline:
                         # An older node says so, but the caller gets this error after the place is gone.
@@ -110,6 +130,9 @@ class Waiter:
                 if not self._may_go_on(error, tries, failures):
                     raise
                 LOG.debug("the wait for %s goes on: %s", self._what, error)
+                # The loss of one of several nodes is no outage.
+                if failures >= min(self._exchange.nodes.count, 2):
+                    self._note(error)
                 rounds, within = divmod(failures, self._exchange.nodes.count)
                 if not within:
                     await self._scope.sleep(min(pause(rounds), PAUSE_S_MAX, self._deadline - now()))
@@ -167,7 +190,11 @@ class Waiter:
         timeout = self._keeper.try_s if self._waits else self._keeper.limit
         path = with_query("/v1/leases", ttl=duration(self._ttl))
         call = Call("POST", path, timeout, True, has_id=True, until=self._until, scope=self._scope)
-        return await self._exchange.ask(call, keep)
+        lease = await self._exchange.ask(call, keep)
+        # Before the lease joins a queue, which a dead waiter would block, too.
+        if self._ties:
+            await self._scope.wait(self._keeper.ties.add(lease), min(now() + TIE_S_MAX, self._until))
+        return lease
 
     async def _renew_if_slow(self, lease: Kept, scope: Scope) -> None:
         if lease.ends - now() < lease.ttl - lease.ttl / RENEWALS:

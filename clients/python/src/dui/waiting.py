@@ -10,11 +10,11 @@ only then fork, start its loop, or let gevent patch the standard library.
 
 from __future__ import annotations
 
+import _socket
 import asyncio
 import functools
 import os
 import select
-import socket
 import threading
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import suppress
@@ -54,7 +54,7 @@ class Blocking:
         with listening(signals, wake):
             parked.acquire(timeout=left(until))
 
-    async def ready(self, sock: socket.socket, to_write: bool, signals: Sequence[Signal], until: float) -> bool:
+    async def ready(self, sock: _socket.socket, to_write: bool, signals: Sequence[Signal], until: float) -> bool:
         """Waits as `wait`, and for a socket. Returns whether the socket is ready."""
         # The connection listens to the signals, and shuts the socket down. That ends this wait.
         return is_ready(sock, to_write, left(until))
@@ -84,7 +84,7 @@ class Suspending:
     async def wait(self, signals: Sequence[Signal], until: float) -> None:
         await self._until_done(running_loop().create_future(), signals, until)
 
-    async def ready(self, sock: socket.socket, to_write: bool, signals: Sequence[Signal], until: float) -> bool:
+    async def ready(self, sock: _socket.socket, to_write: bool, signals: Sequence[Signal], until: float) -> bool:
         loop, descriptor, pid = running_loop(), sock.fileno(), os.getpid()
         add, remove = (loop.add_writer, loop.remove_writer) if to_write else (loop.add_reader, loop.remove_reader)
         woken: asyncio.Future[bool] = loop.create_future()
@@ -120,7 +120,7 @@ class Suspending:
         finally:
             timer.cancel()
 
-    async def _check(self, sock: socket.socket, to_write: bool, signals: Sequence[Signal], until: float) -> bool:
+    async def _check(self, sock: _socket.socket, to_write: bool, signals: Sequence[Signal], until: float) -> bool:
         """As `ready`, for the default loop of Windows."""
         began = now()
         while not any(signal.is_set for signal in signals):
@@ -152,7 +152,7 @@ def settle(woken: asyncio.Future[bool], result: bool) -> None:
         woken.set_result(result)
 
 
-def is_ready(sock: socket.socket, to_write: bool, seconds: float) -> bool:
+def is_ready(sock: _socket.socket, to_write: bool, seconds: float) -> bool:
     """Waits until a socket can be read or written, or has failed."""
     # Windows has no `poll`. Elsewhere, `select` fails for descriptors above 1,023.
     if not hasattr(select, "poll"):
