@@ -21,7 +21,7 @@ use crate::access::auth::Role;
 use crate::access::guard::{JOIN, Routes};
 use crate::access::priority;
 use crate::app::App;
-use crate::consistent::{elections, holdings, lease, locks, txn};
+use crate::consistent::{elections, holdings, jobs, lease, locks, tie, txn};
 use crate::consul::{agent, catalog, checks, store};
 use crate::control::recover::BACKUP_BYTES_MAX;
 use crate::control::{
@@ -182,12 +182,15 @@ routes! {
         get "/v1/leases/{id}" Read Normal lease::read;
         put "/v1/leases/{id}" Write Renewal lease::keep_alive;
         delete "/v1/leases/{id}" Write Urgent lease::revoke;
+        post "/v1/leases/{id}/tie" Write Normal tie::tie;
         post "/v1/leases:renew" Write Renewal holdings::renew [|_| holdings::BODY_BYTES_MAX];
         post "/v1/leases:watch" Write Normal holdings::watch [|_| holdings::BODY_BYTES_MAX];
         get "/v1/locks" Read Normal locks::list;
         get "/v1/locks/{name}" Read Normal locks::look;
         post "/v1/locks/{name}/acquire" Write Normal locks::acquire;
         post "/v1/locks/{name}/release" Write Urgent locks::release;
+        post "/v1/jobs/{name}/begin" Write Normal jobs::begin;
+        post "/v1/jobs/{name}/end" Write Normal jobs::end;
         get "/v1/elections" Read Normal elections::list;
         get "/v1/elections/{name}" Read Normal elections::look;
         post "/v1/elections/{name}/campaign" Write Normal elections::campaign;
@@ -462,6 +465,8 @@ mod tests {
         ("get", "/v1/invitations", Some("admin")),
         ("post", "/v1/invitations", Some("admin")),
         ("delete", "/v1/invitations/{id}", Some("admin")),
+        ("post", "/v1/jobs/{name}/begin", Some("write")),
+        ("post", "/v1/jobs/{name}/end", Some("write")),
         ("get", "/v1/keys", Some("read")),
         ("post", "/v1/keys/rotate", Some("admin")),
         ("get", "/v1/leader", Some("read")),
@@ -471,6 +476,7 @@ mod tests {
         ("delete", "/v1/leases/{id}", Some("write")),
         ("get", "/v1/leases/{id}", Some("read")),
         ("put", "/v1/leases/{id}", Some("write")),
+        ("post", "/v1/leases/{id}/tie", Some("write")),
         ("post", "/v1/leases:renew", Some("write")),
         ("post", "/v1/leases:watch", Some("write")),
         ("post", "/v1/leave", Some("admin")),
@@ -599,7 +605,9 @@ mod tests {
             assert!(operation["tags"][0].is_string(), "{at}: tag");
             let responses = operation["responses"].as_object().unwrap();
             assert!(
-                responses.keys().any(|status| status.starts_with('2')),
+                responses
+                    .keys()
+                    .any(|status| status.starts_with('2') || status == "101"),
                 "{at}: success"
             );
             for (status, response) in responses {

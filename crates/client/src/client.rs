@@ -75,6 +75,9 @@ pub struct Client {
     pub(crate) token: Token,
     pub(crate) keepers: Arc<Keepers>,
     pub(crate) advise: fn(&str),
+    /// See [`Self::with_tied_leases`].
+    pub(crate) ties: Option<bool>,
+    pub(crate) share_tie: fn(&tokio::net::TcpStream) -> io::Result<()>,
 }
 
 /// A kind of health check that a node answers on its health port.
@@ -126,6 +129,8 @@ impl Client {
             token: Token::default(),
             keepers: Arc::default(),
             advise: |_| (),
+            ties: None,
+            share_tie: |_| Ok(()),
         })
     }
 

@@ -13,10 +13,13 @@ use std::vec;
 use bytes::Bytes;
 use http_body_util::{Either, Full};
 use hyper::Uri;
+#[cfg(feature = "tls")]
+use hyper_rustls::MaybeHttpsStream;
 use hyper_util::client::legacy;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::connect::dns::Name;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use tokio::net::TcpStream;
 use tower_service::Service;
 
 #[cfg(feature = "tls")]
@@ -41,6 +44,26 @@ pub(crate) type Http = legacy::Client<Connector, Payload>;
 
 /// A connection to a node.
 pub(crate) type Stream = TokioIo<<Connector as Service<Uri>>::Response>;
+
+pub(crate) fn socket_of(stream: &Stream) -> &TcpStream {
+    #[cfg(feature = "tls")]
+    return match stream.inner() {
+        MaybeHttpsStream::Http(plain) => plain.inner(),
+        MaybeHttpsStream::Https(tls) => tls.inner().get_ref().0.inner().inner(),
+    };
+    #[cfg(not(feature = "tls"))]
+    stream.inner().inner()
+}
+
+/// Leaves TLS without a word.
+pub(crate) fn into_socket(stream: <Connector as Service<Uri>>::Response) -> TcpStream {
+    #[cfg(feature = "tls")]
+    let stream = match stream {
+        MaybeHttpsStream::Http(plain) => plain,
+        MaybeHttpsStream::Https(tls) => tls.into_inner().into_inner().0.into_inner(),
+    };
+    stream.into_inner()
+}
 
 /// The settings for new connections.
 #[derive(Clone, Debug, Default)]

@@ -91,3 +91,9 @@ pub struct Revision {
     /// change.
     pub revision: u64,
 }
+
+impl ConsistentEntry {
+    pub(crate) fn bytes(&self) -> usize {
+        self.key.len() + self.value.as_bytes().len()
+    }
+}

@@ -41,6 +41,16 @@ pub struct ConsistentFollow {
 pub struct RevisionsFollow {
     follow: ConsistentFollow,
     updates: Vec<Update<ConsistentEntry>>,
+    /// The number and the bytes of the puts among these.
+    puts: (usize, usize),
+}
+
+/// The updates that lead to the state at one revision.
+pub(crate) struct Revised {
+    pub(crate) revision: u64,
+    pub(crate) updates: Vec<Update<ConsistentEntry>>,
+    /// Whether the state was read anew.
+    pub(crate) is_listing: bool,
 }
 
 #[derive(Debug)]
@@ -103,6 +113,7 @@ impl Client {
         RevisionsFollow {
             follow: client.follow_consistent(prefix),
             updates: Vec::new(),
+            puts: (0, 0),
         }
     }
 }
@@ -113,16 +124,42 @@ impl RevisionsFollow {
     /// # Errors
     /// The same as for [`ConsistentFollow::next`]. Go on if the error [may pass](Error::may_pass).
     pub async fn next(&mut self) -> Result<Vec<Update<ConsistentEntry>>, Error> {
+        Ok(self.next_within(|_, _| Ok(())).await?.updates)
+    }
+
+    /// `check` gets the number and the bytes of the puts so far, so it can end a long listing.
+    pub(crate) async fn next_within(
+        &mut self,
+        check: fn(usize, usize) -> Result<(), Error>,
+    ) -> Result<Revised, Error> {
         loop {
             let update = self.follow.news().await?;
-            let is_complete = update == Some(Update::Complete);
-            self.updates.extend(update.filter(|_| !is_complete));
+            let is_listing = update == Some(Update::Complete);
+            if let Some(Update::Put(entry)) = &update {
+                self.puts = (self.puts.0 + 1, self.puts.1 + entry.bytes());
+            }
+            self.updates.extend(update.filter(|_| !is_listing));
+            check(self.puts.0, self.puts.1)?;
             // An id ends with the number of changes that were sent of an unfinished revision.
             let is_last = self.follow.event_id().is_some_and(|id| id.ends_with(".0"));
-            if is_complete || is_last && !self.updates.is_empty() {
-                return Ok(std::mem::take(&mut self.updates));
-            }
+            let revision = match (&self.follow.stage, self.updates.last()) {
+                (Stage::Watching { listed_at }, _) if is_listing => *listed_at,
+                (_, Some(Update::Put(it) | Update::Deleted(it))) if is_last => it.revision,
+                _ => continue,
+            };
+            self.puts = (0, 0);
+            let updates = std::mem::take(&mut self.updates);
+            return Ok(Revised {
+                revision,
+                updates,
+                is_listing,
+            });
         }
+    }
+
+    /// Whether the next list comes from a listing.
+    pub(crate) fn is_listing(&self) -> bool {
+        !matches!(self.follow.stage, Stage::Watching { .. })
     }
 }
 

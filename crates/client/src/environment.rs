@@ -23,6 +23,7 @@ impl Client {
     /// | `DUI_ADDR` | addresses, separated by commas and tried in this order. Default 127.0.0.1 |
     /// | `DUI_CLIENT_PORT` | the port of an address that has none. Default 7777 |
     /// | `DUI_TOKEN`, or else `DUI_TOKEN_FILE` | the token. If a node refuses it, the file is read again |
+    /// | `DUI_TIED_LEASES` | `true` or `false`: see [`Self::with_tied_leases`] |
     /// | `DUI_CA_FILE` | the authority of nodes at `https://` addresses |
     /// | `DUI_SERVER_NAME` | the name that their certificates must have, instead of the address |
     /// | `DUI_CLIENT_CERT` and `DUI_CLIENT_KEY` | the files of a client certificate |
@@ -40,7 +41,13 @@ struct Variables<'a>(&'a dyn Fn(&str) -> Option<OsString>);
 impl Variables<'_> {
     fn client(&self) -> Result<Client, Error> {
         let client = Client::of(&self.addresses()).map_err(|why| bad("DUI_ADDR", why))?;
-        let client = self.with_tls(client)?;
+        let mut client = self.with_tls(client)?;
+        client.ties = match &*self.text("DUI_TIED_LEASES") {
+            "" => None,
+            "true" | "1" => Some(true),
+            "false" | "0" => Some(false),
+            _ => return Err(bad("DUI_TIED_LEASES", "use true or false")),
+        };
         self.with_token(client.in_order())
     }
 

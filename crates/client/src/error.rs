@@ -104,6 +104,10 @@ pub(crate) fn unless_unknown<T>(answer: Result<T, Error>) -> Result<Option<T>, E
 }
 
 impl Error {
+    pub(crate) fn of(code: Code, detail: impl Into<String>) -> Self {
+        Self::Problem(Problem::new(code, detail).into())
+    }
+
     /// The stable code of the error, if the node has refused the request.
     pub fn code(&self) -> Option<&str> {
         match self {

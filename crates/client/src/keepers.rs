@@ -10,6 +10,7 @@ use tokio::runtime::{Handle, Id};
 use tokio::sync::{Semaphore, mpsc, watch};
 
 use crate::schedule::Certainty;
+use crate::tie::TIES_MAX;
 
 /// How many locks are taken, or released, at a time. Thousands at once would each open a
 /// connection, and the handshakes would keep the renewals waiting.
@@ -22,6 +23,7 @@ pub(crate) struct Keepers {
     /// Turns for grants, and for first requests for a lock.
     pub(crate) takes: Semaphore,
     pub(crate) releases: Semaphore,
+    pub(crate) ties: Semaphore,
 }
 
 impl Default for Keepers {
@@ -30,6 +32,7 @@ impl Default for Keepers {
             running: Mutex::default(),
             takes: Semaphore::new(AT_ONCE),
             releases: Semaphore::new(AT_ONCE),
+            ties: Semaphore::new(TIES_MAX),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Kept lease: a lease that is renewed as long as the caller needs it, and is then revoked.
 
 use std::panic::{RefUnwindSafe, UnwindSafe};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -15,6 +15,7 @@ use crate::lease::Lease;
 use crate::problem::Code;
 use crate::release;
 use crate::schedule::{Certainty, NOTICE, RENEWALS};
+use crate::tie::Tie;
 
 /// A lease that is renewed in the background. Dropping this value revokes the lease, also at the end
 /// of `main`.
@@ -24,8 +25,20 @@ pub struct KeptLease {
     pub(crate) id: String,
     pub(crate) ttl: Duration,
     certainty: watch::Receiver<Certainty>,
-    /// `None` once the revocation has begun.
-    keeper: Option<(Client, Arc<Keeper>)>,
+    stage: watch::Sender<Stage>,
+    client: Client,
+    keeper: Arc<Keeper>,
+    /// Taken when the revocation begins.
+    tie: Mutex<Option<Tie>>,
+}
+
+/// What the program itself has done with a lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    Kept,
+    /// It has asked its work to stop.
+    Ending,
+    Released,
 }
 
 // Programs may rely on these. No panic can leave a lease half changed.
@@ -38,6 +51,15 @@ impl Client {
     /// # Errors
     /// See [`Error`].
     pub async fn keep_lease(&self, ttl: Duration) -> Result<KeptLease, Error> {
+        self.keep_lease_for(ttl, false).await
+    }
+
+    /// The lease of a function's work is tied by default.
+    pub(crate) async fn keep_lease_for(
+        &self,
+        ttl: Duration,
+        is_work: bool,
+    ) -> Result<KeptLease, Error> {
         let _turn = self.keepers.takes.acquire().await;
         let mut sent = clock::now();
         let Lease { id, ttl_ms } = self.grant_lease(ttl).await?;
@@ -54,12 +76,19 @@ impl Client {
         let (sender, certainty) = watch::channel(Certainty { until, is_gone });
         let keeper = self.keeper();
         keeper.send(Command::Keep(id.clone(), ttl, sender));
-        Ok(KeptLease {
+        let mut kept = KeptLease {
             id,
             ttl,
             certainty,
-            keeper: Some((self.clone(), keeper)),
-        })
+            stage: watch::Sender::new(Stage::Kept),
+            client: self.clone(),
+            keeper,
+            tie: Mutex::default(),
+        };
+        if self.ties.unwrap_or(is_work) {
+            kept.tie = Some(Tie::begin(self, &kept.id).await).into();
+        }
+        Ok(kept)
     }
 }
 
@@ -77,7 +106,16 @@ impl KeptLease {
     /// Waits until it is time to stop the work that needs the lease: it is lost, or only a third of
     /// its time to live is certain.
     pub async fn ending(&self) {
-        self.nearly_over(self.ttl / NOTICE).await;
+        tokio::select! {
+            () = self.nearly_over(self.ttl / NOTICE) => {}
+            () = self.reached(Stage::Ending) => {}
+        }
+    }
+
+    /// Whether a node would revoke the lease at once if this process ended now: see
+    /// [`Client::with_tied_leases`].
+    pub fn is_tied(&self) -> bool {
+        self.tie().as_ref().is_some_and(Tie::is_armed)
     }
 
     /// Revokes the lease, which deletes its entries. If no node answers, this tries for up to 9 s,
@@ -85,7 +123,12 @@ impl KeptLease {
     ///
     /// # Errors
     /// [`Code::UnknownLease`] if the lease had already expired or was revoked.
-    pub async fn release(mut self) -> Result<(), Error> {
+    pub async fn release(self) -> Result<(), Error> {
+        self.end().await
+    }
+
+    /// Releases a lease to which others may still refer.
+    pub(crate) async fn end(&self) -> Result<(), Error> {
         match self.revoke() {
             // Joining fails only if the runtime has stopped. The task has then made its last attempt.
             Some(revoking) => revoking.await.unwrap_or(Ok(())),
@@ -96,7 +139,18 @@ impl KeptLease {
     /// How long the lease is still guaranteed to be valid. If the result is zero, the
     /// lease may have expired.
     pub(crate) fn certain_for(&self) -> Duration {
-        end(&self.certainty.borrow()).saturating_sub(clock::now())
+        match *self.stage.borrow() {
+            Stage::Released => Duration::ZERO,
+            _ => end(&self.certainty.borrow()).saturating_sub(clock::now()),
+        }
+    }
+
+    pub(crate) fn is_ending(&self) -> bool {
+        *self.stage.borrow() >= Stage::Ending || self.certain_for() <= self.ttl / NOTICE
+    }
+
+    pub(crate) fn ask_to_stop(&self) {
+        self.stage.send_modify(|it| *it = Stage::Ending.max(*it));
     }
 
     /// Whether no renewal is overdue, so that a holder can begin its work.
@@ -115,13 +169,23 @@ impl KeptLease {
 
     /// From now on, the lease also counts as lost if this key is deleted.
     pub(crate) fn hold(&self, key: &str, token: u64) {
-        if let Some((_, keeper)) = &self.keeper {
-            keeper.send(Command::Hold(self.id.clone(), key.into(), token));
-        }
+        let hold = Command::Hold(self.id.clone(), key.into(), token);
+        self.keeper.send(hold);
     }
 
     /// Waits until the lease might expire within the time `left`: see [`Self::certain_for`].
     pub(crate) async fn nearly_over(&self, left: Duration) {
+        tokio::select! {
+            () = self.nearly_lapsed(left) => {}
+            () = self.reached(Stage::Released) => {}
+        }
+    }
+
+    async fn reached(&self, stage: Stage) {
+        let _ = self.stage.subscribe().wait_for(|it| *it >= stage).await;
+    }
+
+    async fn nearly_lapsed(&self, left: Duration) {
         let mut certainty = self.certainty.clone();
         loop {
             let end = end(&certainty.borrow_and_update()).saturating_sub(left);
@@ -138,15 +202,19 @@ impl KeptLease {
         }
     }
 
-    fn revoke(&mut self) -> Option<JoinHandle<Result<(), Error>>> {
-        let (client, keeper) = self.keeper.take()?;
-        keeper.send(Command::Forget(self.id.clone()));
-        Some(release::start(
-            client,
-            keeper,
-            self.id.clone(),
-            self.certain_for(),
-        ))
+    fn revoke(&self) -> Option<JoinHandle<Result<(), Error>>> {
+        let certain = self.certain_for();
+        if self.stage.send_replace(Stage::Released) == Stage::Released {
+            return None;
+        }
+        self.tie().take();
+        self.keeper.send(Command::Forget(self.id.clone()));
+        let (client, keeper) = (self.client.clone(), self.keeper.clone());
+        Some(release::start(client, keeper, self.id.clone(), certain))
+    }
+
+    fn tie(&self) -> MutexGuard<'_, Option<Tie>> {
+        self.tie.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

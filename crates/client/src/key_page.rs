@@ -27,6 +27,12 @@ pub struct KeyPage {
 pub struct KeyCount {
     /// How many keys begin with the prefix.
     pub count: u64,
+    /// Only with `newest`: the revision at which the keys were counted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revision: Option<u64>,
+    /// Only with `newest`: the highest revision among these entries, or 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newest_revision: Option<u64>,
 }
 
 /// Which keys to list.

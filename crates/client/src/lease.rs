@@ -85,7 +85,11 @@ impl Client {
 
     /// The ids of all leases, sorted by expiry time, earliest first.
     pub async fn leases(&self) -> Result<Vec<String>, Error> {
-        let call = Call::get("/v1/leases");
+        self.list_leases("/v1/leases").await
+    }
+
+    pub(crate) async fn list_leases(&self, path: &str) -> Result<Vec<String>, Error> {
+        let call = Call::get(path);
         let list: LeaseList = self.json(call, self.consistent_timeout()).await?;
         Ok(list.leases)
     }

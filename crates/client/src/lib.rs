@@ -43,6 +43,8 @@ pub mod history;
 #[doc(hidden)]
 pub mod holdings;
 mod instance;
+#[doc(hidden)]
+pub mod job;
 mod keeper;
 mod keepers;
 mod kept_instance;
@@ -57,6 +59,8 @@ mod lock;
 mod lock_queue;
 mod manager;
 mod member;
+mod mirror;
+mod mirrored_entries;
 mod path;
 mod problem;
 mod query;
@@ -75,6 +79,8 @@ mod shared;
 mod sse;
 mod status;
 mod subject;
+#[doc(hidden)]
+pub mod tie;
 mod time;
 mod timeline;
 mod token;
@@ -91,6 +97,7 @@ mod view;
 mod waiter;
 mod watch;
 mod watch_event;
+mod work;
 
 pub use access::{
     ApiToken, Expulsion, HostList, Invitation, InvitationList, JoinedHost, NewInvitation, NewToken,
@@ -134,6 +141,8 @@ pub use member::{
     Forgotten, LeaveOutcome, Member, MemberList, MemberState, Role, SelfInfo, UnknownState, Why,
     WhyEntry,
 };
+pub use mirror::Mirror;
+pub use mirrored_entries::Snapshot;
 pub use problem::{Code, Problem};
 pub use query::{
     AskedQuery, ClusterStatus, NextQuery, QueryAnswer, QueryOptions, QueryResult, SilentMember,
@@ -157,6 +166,8 @@ pub use user_event::{EventList, UserEvent};
 pub use view::{View, ViewList, ViewMember};
 pub use watch::{EventFilter, Watch, WatchFilter, Watched};
 pub use watch_event::WatchEvent;
+#[doc(hidden)]
+pub use work::{host, who};
 
 /// The former name of [`RecoveredCluster`].
 #[doc(hidden)]

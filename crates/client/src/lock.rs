@@ -38,9 +38,10 @@ use crate::waiter::{self, ROUND};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LockOptions {
     ttl: Duration,
-    wait: Option<Duration>,
-    who: Vec<u8>,
+    pub(crate) wait: Option<Duration>,
+    pub(crate) who: Vec<u8>,
     slots: u32,
+    is_work: bool,
 }
 
 impl Default for LockOptions {
@@ -50,6 +51,7 @@ impl Default for LockOptions {
             wait: None,
             who: Vec::new(),
             slots: 1,
+            is_work: false,
         }
     }
 }
@@ -88,6 +90,16 @@ impl LockOptions {
         self.slots = slots;
         self
     }
+
+    /// The options of `lead` and `once`.
+    pub(crate) fn for_work(&self) -> Self {
+        let mut options = self.clone();
+        if options.who.is_empty() {
+            options.who = crate::work::who().into();
+        }
+        options.is_work = true;
+        options
+    }
 }
 
 /// A lock that this client holds. Dropping this value releases the lock in the background. If the
@@ -97,7 +109,7 @@ impl LockOptions {
 pub struct Lock {
     client: Client,
     held: HeldLock,
-    kept: KeptLease,
+    pub(crate) kept: KeptLease,
 }
 
 impl Lock {
@@ -132,6 +144,16 @@ impl Lock {
     /// is certain.
     pub async fn ending(&self) {
         self.kept.ending().await;
+    }
+
+    /// Whether [`Self::ending`] would return now.
+    pub fn is_ending(&self) -> bool {
+        self.kept.is_ending()
+    }
+
+    /// See [`KeptLease::is_tied`].
+    pub fn is_tied(&self) -> bool {
+        self.kept.is_tied()
     }
 
     /// The time to live that the managers have granted.
@@ -172,7 +194,7 @@ impl Lock {
 /// resigns.
 #[derive(Debug)]
 #[must_use = "the client resigns when this value is dropped"]
-pub struct Leadership(Lock);
+pub struct Leadership(pub(crate) Lock);
 
 impl Deref for Leadership {
     type Target = Lock;
@@ -358,7 +380,7 @@ impl Client {
         self.json(call, self.consistent_timeout()).await
     }
 
-    async fn take<S>(
+    pub(crate) async fn take<S>(
         &self,
         path: &str,
         value: &[u8],
@@ -370,6 +392,7 @@ impl Client {
             value,
             ttl: options.ttl,
             wait: options.wait,
+            is_work: options.is_work,
         };
         let taken = waiter::take(self, request, stop).await?;
         let client = self.clone();

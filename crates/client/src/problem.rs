@@ -176,6 +176,8 @@ codes! {
     TokenExists = "token_exists", 409, "A token has this name";
     OwnFiles = "own_files", 409, "The cluster was not made by dui init";
     RosterFull = "roster_full", 507, "There are too many tokens, invitations or hosts";
+    JobSkipped = "job_skipped", 409, "A run began within the cooldown";
+    NotDirect = "not_direct", 409, "The connection is not direct";
 }
 
 #[cfg(test)]

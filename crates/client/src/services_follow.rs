@@ -14,7 +14,7 @@ use crate::services::ServiceQuery;
 use crate::update::Update;
 
 /// The wait of one request. A node whose host has vanished is noticed after this time.
-const WAIT: Duration = Duration::from_secs(15);
+pub(crate) const WAIT: Duration = Duration::from_secs(15);
 
 /// See [`Client::follow_services`]. To stop following, drop it.
 #[derive(Debug)]

@@ -32,6 +32,7 @@ pub(crate) struct Request<'a> {
     pub(crate) value: &'a [u8],
     pub(crate) ttl: Duration,
     pub(crate) wait: Option<Duration>,
+    pub(crate) is_work: bool,
 }
 
 struct Waiter<'a> {
@@ -88,7 +89,7 @@ pub(crate) async fn take<S>(
 impl Waiter<'_> {
     async fn wait(&mut self) -> Result<(HeldLock, KeptLease), Error> {
         while self.lease.is_none() {
-            match self.client.keep_lease(self.request.ttl).await {
+            match self.grant().await {
                 Ok(lease) => self.lease = Some(lease),
                 Err(busy) if busy.is_limit() && !self.left().is_zero() => sleep(PAUSE).await,
                 // A wrong address must fail at once, so no other first error is repeated.
@@ -141,7 +142,7 @@ impl Waiter<'_> {
         let lease = match &self.lease {
             Some(lease) => lease,
             None => {
-                let lease = self.client.keep_lease(self.request.ttl).await?;
+                let lease = self.grant().await?;
                 self.lease.insert(lease)
             }
         };
@@ -156,6 +157,11 @@ impl Waiter<'_> {
         let call = Call::new(Method::POST, query(self.request.path, &parameters));
         let call = call.body(self.request.value.to_vec()).repeatable();
         self.client.json(call, time).await
+    }
+
+    async fn grant(&self) -> Result<KeptLease, Error> {
+        let Request { ttl, is_work, .. } = self.request;
+        self.client.keep_lease_for(ttl, is_work).await
     }
 
     fn left(&self) -> Duration {

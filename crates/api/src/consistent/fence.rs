@@ -11,7 +11,7 @@ use dui_client::Code;
 use dui_kv::{Body, Compare, CompareResult, CompareTarget, Operand, Operation, RequestOp};
 
 use super::condition::compare;
-use super::convert::range;
+use super::convert::{range, revision};
 use crate::exchange::refusal::{Refusal, short};
 
 /// The lock that the client must hold for its write to succeed.
@@ -21,6 +21,11 @@ pub(super) struct Fence<'a> {
 }
 
 impl<'a> Fence<'a> {
+    pub(super) fn new(key: &'a str, token: u64) -> Self {
+        let token = revision(token);
+        Self { key, token }
+    }
+
     /// Reads the parameters `lock` and `token`.
     pub(super) fn of(lock: Option<&'a str>, token: Option<&str>) -> Result<Option<Self>, Refusal> {
         match (lock, token.map(|token| token.parse().unwrap_or(0))) {

@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use dui_client::{KeyCount, KeyPage, Problem};
-use dui_kv::{RangeRequest, Record};
+use dui_kv::{RangeRequest, Record, SortOrder, SortTarget};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -68,6 +68,10 @@ pub(crate) struct CountQuery {
     /// The same as for `/v1/consistent/{key}`.
     #[param(value_type = Option<bool>)]
     stale: Option<String>,
+    /// If `true`, the response also has `revision` and `newest_revision`. A copy with the same count
+    /// and the same newest revision is current. The cost grows with the number of entries.
+    #[param(value_type = Option<bool>)]
+    newest: Option<String>,
 }
 
 /// The number of consistent entries.
@@ -84,13 +88,24 @@ pub(crate) async fn count(
     State(app): State<App>,
     Query(query): Query<CountQuery>,
 ) -> Result<Json<KeyCount>, Refusal> {
-    let request = RangeRequest {
-        count_only: true,
+    let with_newest = switch("newest", query.newest.as_deref())?;
+    let mut request = RangeRequest {
+        count_only: !with_newest,
         serializable: switch("stale", query.stale.as_deref())?,
         ..convert::range(query.prefix.as_deref().unwrap_or_default(), true)
     };
-    let (read, _) = app.service().range(request).await.map_err(unread)?;
+    if with_newest {
+        (request.limit, request.keys_only) = (1, true);
+        request.set_sort_target(SortTarget::Mod);
+        request.set_sort_order(SortOrder::Descend);
+    }
+    let (read, revision) = app.service().range(request).await.map_err(unread)?;
     let mut answer = KeyCount::default();
     answer.count = read.count as u64;
+    if with_newest {
+        let newest = read.kvs.first().map_or(0, Record::mod_revision);
+        answer.newest_revision = Some(convert::number(newest));
+        answer.revision = Some(convert::number(revision));
+    }
     Ok(Json(answer))
 }

@@ -14,7 +14,7 @@ use super::call::{Once, OnceHeader, unread, write};
 use super::convert::{lease, lease_id, number};
 use crate::app::App;
 use crate::exchange::answer::Json;
-use crate::exchange::extract::{Query, Segment};
+use crate::exchange::extract::{Query, Segment, switch};
 use crate::exchange::key_text::key_text;
 use crate::exchange::openapi::{AgreedReads, AgreedWrites, Always};
 use crate::exchange::paging::{Page, PageQuery, Paging};
@@ -52,15 +52,19 @@ pub(crate) async fn grant(
         let detail = "ttl: pass how long the lease lives, such as 10s or 1m";
         Refusal::new(Code::BadParameter, detail)
     })?;
+    granted(&app, ttl, once).await.map(Json)
+}
+
+pub(super) async fn granted(app: &App, ttl: Duration, once: Once) -> Result<Lease, Refusal> {
     let request = LeaseGrantRequest {
         ttl: seconds(ttl),
         // The id 0 makes the managers choose a random id.
         id: 0,
     };
-    let Body::Lease(granted) = write(&app, Change::Grant(request), once).await?.body else {
+    let Body::Lease(granted) = write(app, Change::Grant(request), once).await?.body else {
         return Err(Refusal::new(Code::Internal, "no lease came back"));
     };
-    Ok(Json(shown(granted.id, granted.ttl)))
+    Ok(shown(granted.id, granted.ttl))
 }
 
 /// A lease, with its remaining time and its first 100 keys.
@@ -114,13 +118,16 @@ pub(crate) async fn keep_alive(
     State(app): State<App>,
     Segment(id): Segment,
 ) -> Result<Json<Lease>, Refusal> {
-    let id = lease(&id)?;
+    renew(&app, lease(&id)?).await.map(Json)
+}
+
+pub(super) async fn renew(app: &App, id: i64) -> Result<Lease, Refusal> {
     let renewed = app.service().renew(vec![id]).await.map_err(unread)?;
     let ttl = renewed.ttls.first().copied().unwrap_or(0);
     if ttl == 0 {
         return Err(unread(LeaseNotFound.into()));
     }
-    Ok(Json(shown(id, ttl)))
+    Ok(shown(id, ttl))
 }
 
 /// Revoke a lease, and delete the entries that are attached to it.
@@ -148,9 +155,22 @@ pub(crate) async fn revoke(
     Ok(Json(Revision { revision }))
 }
 
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct ListQuery {
+    /// Only the leases that are tied to a process: see `POST /v1/leases/{id}/tie`.
+    #[param(value_type = Option<bool>)]
+    tied: Option<String>,
+    #[param(ignore)]
+    limit: Option<String>,
+    #[param(ignore)]
+    cursor: Option<String>,
+}
+
 /// All leases.
 #[utoipa::path(
-    get, path = "/v1/leases", operation_id = "listLeases", tag = "consistent", params(PageQuery),
+    get, path = "/v1/leases", operation_id = "listLeases", tag = "consistent", params(ListQuery, PageQuery),
     responses(
         (status = 200, body = LeaseList, description = "The ids of all leases"),
         (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`, `bad_cursor`"),
@@ -160,11 +180,19 @@ pub(crate) async fn revoke(
 )]
 pub(crate) async fn list(
     State(app): State<App>,
-    Query(page): Query<PageQuery>,
+    Query(ListQuery {
+        tied,
+        limit,
+        cursor,
+    }): Query<ListQuery>,
 ) -> Result<Json<Page<LeaseList>>, Refusal> {
-    let paging = Paging::new(page)?;
-    let list = app.service().leases().await.map_err(unread)?;
+    let paging = Paging::new(PageQuery { limit, cursor })?;
+    let list = match switch("tied", tied.as_deref())? {
+        true => app.service().tied_leases().await,
+        false => app.service().leases().await,
+    };
     let mut leases = list
+        .map_err(unread)?
         .leases
         .into_iter()
         .map(|lease| lease_id(lease.id))

@@ -11,12 +11,14 @@ pub(crate) mod elections;
 mod fence;
 pub(crate) mod history;
 pub(crate) mod holdings;
+pub(crate) mod jobs;
 pub(crate) mod keys;
 pub(crate) mod lease;
 pub(crate) mod locks;
 mod page;
 mod queue;
 mod series;
+pub(crate) mod tie;
 pub(crate) mod txn;
 pub(crate) mod versions;
 

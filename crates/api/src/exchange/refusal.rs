@@ -96,6 +96,23 @@ impl Refusal {
     }
 }
 
+/// Code that clients and nodes share has the errors of a client.
+#[doc(hidden)]
+impl From<Refusal> for dui_client::Error {
+    fn from(refusal: Refusal) -> Self {
+        Self::Problem(refusal.0)
+    }
+}
+
+impl From<dui_client::Error> for Refusal {
+    fn from(error: dui_client::Error) -> Self {
+        match error {
+            dui_client::Error::Problem(problem) => Self(problem),
+            other => Self::new(Code::Internal, other.to_string()),
+        }
+    }
+}
+
 impl From<HandleError> for Refusal {
     fn from(error: HandleError) -> Self {
         let code = match &error {

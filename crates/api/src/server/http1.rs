@@ -69,6 +69,14 @@ pub(crate) async fn serve(stream: Stream, session: &Session) -> hyper::Result<Op
     if error.is_some_and(hyper::Error::is_parse) && parts.read_buf.starts_with(HTTP2) {
         return Ok(Some((socket.into_stream(), parts.read_buf)));
     }
+    if let Some(serve) = session.connection.stage.take_upgrade()
+        && ended.is_ok()
+        && parts.read_buf.is_empty()
+    {
+        session.connection.place.works();
+        serve(socket.into_stream().into_socket()).await;
+        return Ok(None);
+    }
     if socket.is_tls_misplaced() {
         session.port.note_protocol(session.connection.peer, "tls");
     }

@@ -10,14 +10,17 @@
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use dui_client::Code;
 use dui_node::Admitted;
+use dui_node::core::mutex::lock;
+use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
+use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
@@ -44,13 +47,17 @@ pub(crate) const HEAD_BYTES_MAX: usize = 32 * 1024;
 const JOINED_BYTES_MAX: usize = 1024;
 
 /// What a connection is doing now.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Stage {
     now: AtomicU8,
     /// Whether the answer is an event stream without an end.
     endless: AtomicBool,
     client_done: Notify,
+    upgrade: Mutex<Option<Upgrade>>,
 }
+
+/// What serves a connection after HTTP and TLS have ended.
+type Upgrade = Box<dyn FnOnce(TcpStream) -> BoxFuture<'static, ()> + Send>;
 
 /// The node waits for the head of a request, or is reading it.
 const HEAD: u8 = 0;
@@ -82,6 +89,18 @@ impl Stage {
     /// write shows which of the two is true.
     pub(crate) async fn client_done(&self) {
         self.client_done.notified().await;
+    }
+
+    /// Hands the bare socket to `serve`, once a response with the status 101 is sent.
+    pub(crate) fn upgrade<F>(&self, serve: impl FnOnce(TcpStream) -> F + Send + 'static)
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        *lock(&self.upgrade) = Some(Box::new(|socket| Box::pin(serve(socket))));
+    }
+
+    pub(super) fn take_upgrade(&self) -> Option<Upgrade> {
+        lock(&self.upgrade).take()
     }
 
     fn set(&self, stage: u8) {

@@ -65,6 +65,10 @@ pub(crate) struct HoldArgs {
     /// host fails, the next process gets the lock after this time.
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration)]
     pub(crate) ttl: Duration,
+    /// Ends the lock as soon as this process and the command have died, instead of after --ttl. This
+    /// needs a direct connection to the node, without a proxy or NAT.
+    #[arg(long, env = "DUI_TIED_LEASES", value_parser = switch)]
+    pub(crate) tied: bool,
     /// Text that other processes can read, such as the address of the leader
     /// [default: the name of this host, and the id of this process].
     #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
@@ -92,4 +96,13 @@ pub(crate) struct LocksArgs {
     /// Prints JSON, in the form of the HTTP API.
     #[arg(long)]
     pub(crate) json: bool,
+}
+
+/// The clients read the variable in the same way.
+fn switch(text: &str) -> Result<bool, &'static str> {
+    match text {
+        "true" | "1" => Ok(true),
+        "false" | "0" | "" => Ok(false),
+        _ => Err("use true or false"),
+    }
 }

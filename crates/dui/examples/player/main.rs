@@ -2,6 +2,8 @@
 //!
 //! `player client` uses the crate `dui-client`. `player embedded DIRECTORY JOIN_TOKEN` runs a worker.
 
+mod functions;
+
 use std::collections::{BTreeMap, HashMap};
 use std::error::Error;
 use std::fmt::{Debug, Display};
@@ -12,7 +14,7 @@ use std::{env, io, process, thread};
 use dui::consistent::{self, Refusal, Service};
 use dui::services::Definition;
 use dui::{Config, Server};
-use dui_client::{Client, LockOptions, Registration, Update};
+use dui_client::{Client, ConsistentOptions, LockOptions, Registration, Update};
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -20,6 +22,8 @@ use tracing::{Event, Level, Metadata, span};
 
 /// The code and the text of an error.
 type Failure = (String, String);
+/// The later commands for one name, each with its words.
+type Orders = mpsc::UnboundedReceiver<Vec<String>>;
 
 #[derive(Clone)]
 enum Holder {
@@ -31,6 +35,8 @@ enum Held {
     Client(dui_client::Lock),
     Leader(dui_client::Leadership),
     Embedded(consistent::Lock),
+    Leading(Arc<dui_client::Leadership>),
+    LeadingEmbedded(Arc<consistent::Lock>),
 }
 
 #[tokio::main(flavor = "current_thread")]
@@ -58,7 +64,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     });
     say("ready", "-", "");
     let (mut tasks, mut ends) = (JoinSet::new(), HashMap::<String, Arc<Notify>>::new());
-    let mut checks = HashMap::<String, Arc<Notify>>::new();
+    let mut listeners = HashMap::<String, mpsc::UnboundedSender<Vec<String>>>::new();
     while let Some(line) = lines.recv().await {
         let words = Vec::from_iter(line.split(' '));
         let (holder, name) = (holder.clone(), words[1].to_owned());
@@ -67,12 +73,45 @@ async fn main() -> Result<(), Box<dyn Error>> {
                 words.get(at).and_then(|it: &&str| it.parse().ok())?,
             ))
         };
+        let is_order =
+            ["cancel", "release", "check", "tied", "await", "age", "pick"].contains(&words[0]);
+        let order = Vec::from_iter(words.iter().map(|it| it.to_string()));
+        if is_order
+            && listeners
+                .get(&name)
+                .is_some_and(|it| it.send(order).is_ok())
+        {
+            continue;
+        }
         let end = ends.entry(name.clone()).or_default().clone();
-        let check = checks.entry(name.clone()).or_default().clone();
+        let mut orders = || {
+            let (listener, orders) = mpsc::unbounded_channel();
+            listeners.insert(words[1].into(), listener);
+            orders
+        };
+        let client = || match &holder {
+            Holder::Client(client) => Ok(Client::clone(client)),
+            Holder::Embedded(..) => Err("only a client has this command"),
+        };
         match words[0] {
+            "lead" => {
+                let (ttl, mode) = (seconds(2).ok_or("no ttl")?, words[3..].concat());
+                tasks.spawn(functions::lead(holder, name, ttl, mode, orders()));
+            }
+            "once" => {
+                let times = seconds(2).zip(seconds(3)).ok_or("no times")?;
+                tasks.spawn(functions::once(
+                    client()?,
+                    name,
+                    times.into(),
+                    words.len() > 4,
+                ));
+            }
+            "mirror" => drop(tasks.spawn(functions::mirror(client()?, name, orders()))),
+            "pick" => drop(tasks.spawn(functions::pick(client()?, name, orders()))),
             "lock" | "elect" => {
                 let wanted = (words[0] == "elect", seconds(2).ok_or("no ttl")?, seconds(3));
-                tasks.spawn(hold(holder, name, wanted, end, check));
+                tasks.spawn(hold(holder, name, wanted, orders()));
             }
             "many" => {
                 let ttl = seconds(3).ok_or("no ttl")?;
@@ -82,7 +121,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
             "observe" => drop(tasks.spawn(until(end, name.clone(), observe(holder, name)))),
             "hold" => drop(tasks.spawn(until(end, name.clone(), keep_instance(holder, name)))),
             "cancel" | "release" => end.notify_one(),
-            "check" => check.notify_one(),
+            "check" | "tied" | "await" | "age" => {}
             "fork" => say("forked", "-", process::Command::new("true").status()?),
             _ => break,
         }
@@ -98,12 +137,18 @@ async fn hold(
     holder: Holder,
     name: String,
     wanted: (bool, Duration, Option<Duration>),
-    end: Arc<Notify>,
-    check: Arc<Notify>,
+    mut orders: Orders,
 ) {
+    let cancelled = async {
+        while orders
+            .recv()
+            .await
+            .is_some_and(|it| ["check", "tied"].contains(&&*it[0]))
+        {}
+    };
     let held = tokio::select! {
         held = take(&holder, &name, wanted) => held,
-        () = end.notified() => Err(("cancelled".into(), "the future is dropped".into())),
+        () = cancelled => Err(("cancelled".into(), "the future is dropped".into())),
     };
     let held = match held {
         Ok(held) => held,
@@ -114,10 +159,13 @@ async fn hold(
     loop {
         tokio::select! {
             biased;
-            () = check.notified() => say("certain", &name, if held.is_certain() { "yes" } else { "no" }),
+            order = orders.recv() => match order.as_ref().map(|it| &*it[0]) {
+                Some("check") => say("certain", &name, yes(held.is_certain())),
+                Some("tied") => say("tied", &name, yes(held.is_tied())),
+                _ => break,
+            },
             () = held.ending(), if !is_ending => is_ending = told("stop", &name),
             () = held.lost(), if !is_lost => is_lost = told("lost", &name),
-            () = end.notified() => break,
         }
     }
     // A release takes the lock by value, so nothing can still wait for it.
@@ -181,7 +229,9 @@ impl Held {
         match self {
             Self::Client(lock) => Ok(lock),
             Self::Leader(leadership) => Ok(leadership),
+            Self::Leading(leadership) => Ok(leadership),
             Self::Embedded(lock) => Err(lock),
+            Self::LeadingEmbedded(lock) => Err(lock),
         }
     }
 
@@ -193,6 +243,30 @@ impl Held {
     fn is_certain(&self) -> bool {
         self.lock()
             .map_or_else(|it| !it.is_lost(), |it| !it.certain_for().is_zero())
+    }
+
+    fn is_tied(&self) -> bool {
+        self.lock().is_ok_and(dui_client::Lock::is_tied)
+    }
+
+    /// A guarded write.
+    async fn put(&self, holder: &Holder, key: &str) -> Result<(), Failure> {
+        match (self.lock(), holder) {
+            (Ok(lock), Holder::Client(client)) => {
+                let options = ConsistentOptions::default().guarded(lock.key(), lock.token());
+                let written = client.put_consistent(key, "late", &options).await;
+                written.map(drop).map_err(of_client)
+            }
+            (Err(lock), _) => lock
+                .put(key, "late")
+                .await
+                .map(drop)
+                .map_err(|it| match it {
+                    consistent::Error::LockLost => ("lock_lost".into(), it.to_string()),
+                    _ => plain(it),
+                }),
+            (Ok(_), Holder::Embedded(..)) => Err(plain("this lock is not its own")),
+        }
     }
 
     async fn ending(&self) {
@@ -214,6 +288,7 @@ impl Held {
             Self::Client(lock) => lock.release().await.map_err(of_client),
             Self::Leader(leadership) => leadership.resign().await.map_err(of_client),
             Self::Embedded(lock) => lock.release().await.map_err(plain),
+            Self::Leading(_) | Self::LeadingEmbedded(_) => Err(plain("lead releases by itself")),
         }
     }
 }
@@ -339,6 +414,10 @@ fn say(event: &str, name: &str, rest: impl Display) {
 fn say_state(prefix: &str, state: &BTreeMap<String, String>) {
     let pairs = Vec::from_iter(state.iter().map(|(key, value)| format!("{key}={value}")));
     say("state", prefix, pairs.join(","));
+}
+
+fn yes(is_so: bool) -> &'static str {
+    if is_so { "yes" } else { "no" }
 }
 
 fn told(event: &str, name: &str) -> bool {

@@ -3,6 +3,7 @@
 //! The leader starts the time to live when it gets a renewal. The owner counts from the earlier
 //! moment at which it sent the renewal, and gives up a tenth sooner. So the owner knows first.
 
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use dui_kv::Change;
@@ -27,12 +28,14 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 pub struct Lease {
     pub(super) service: Service,
     id: i64,
-    ttl: Duration,
+    pub(super) ttl: Duration,
     /// Until when the lease cannot expire, on the monotonic clock. Once it has passed, it stays.
     /// Zero if the lease or its lock has ended before that time.
     safe_until: watch::Sender<Duration>,
+    /// Whether the program has asked its work to stop.
+    is_asked: watch::Sender<bool>,
     tasks: JoinSet<()>,
-    is_revoked: bool,
+    is_revoked: AtomicBool,
 }
 
 impl Service {
@@ -58,7 +61,8 @@ impl Service {
             ttl,
             safe_until,
             tasks: JoinSet::new(),
-            is_revoked: false,
+            is_asked: watch::Sender::default(),
+            is_revoked: false.into(),
         };
         lease.lose_after(renewing);
         let (service, safe_until) = (self.clone(), lease.safe_until.clone());
@@ -100,11 +104,25 @@ impl Lease {
     /// Waits until it is time to stop the work: the lease is lost, or could expire within a third of
     /// its time to live. Safe to cancel.
     pub async fn ending(&self) {
-        self.nearly_lost(self.notice()).await;
+        let mut is_asked = self.is_asked.subscribe();
+        tokio::select! {
+            () = self.nearly_lost(self.notice()) => {}
+            _ = is_asked.wait_for(|it| *it) => {}
+        }
+    }
+
+    pub(super) fn ask_to_stop(&self) {
+        self.is_asked.send_replace(true);
+    }
+
+    /// Gives up a lease to which others may still refer. If that fails, the lease expires.
+    pub(super) async fn end(&self) {
+        self.safe_until.send_replace(Duration::ZERO);
+        let _ = self.revoke_now().await;
     }
 
     pub(super) fn is_ending(&self) -> bool {
-        *self.safe_until.borrow() <= clock::mono() + self.notice()
+        *self.is_asked.borrow() || *self.safe_until.borrow() <= clock::mono() + self.notice()
     }
 
     /// Whether the lease is lost only because no renewal has succeeded in time.
@@ -140,9 +158,15 @@ impl Lease {
     }
 
     /// Ends the lease, unless it has ended already, and waits until its keys are deleted.
-    pub async fn revoke(mut self) -> Result<(), Error> {
+    pub async fn revoke(self) -> Result<(), Error> {
+        self.revoke_now().await
+    }
+
+    async fn revoke_now(&self) -> Result<(), Error> {
         match self.service.revoke(self.id).await {
-            Ok(_) | Err(Error::Refused(dui_kv::Error::LeaseNotFound)) => self.is_revoked = true,
+            Ok(_) | Err(Error::Refused(dui_kv::Error::LeaseNotFound)) => {
+                self.is_revoked.store(true, Relaxed)
+            }
             Err(error) => return Err(error),
         }
         Ok(())
@@ -168,7 +192,7 @@ impl Lease {
 
 impl Drop for Lease {
     fn drop(&mut self) {
-        if !self.is_revoked {
+        if !self.is_revoked.load(Relaxed) {
             let (service, id) = (self.service.clone(), self.id);
             let awaited = service.state().closing.subscribe();
             self.service.state().runtime.spawn(async move {

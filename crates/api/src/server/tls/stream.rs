@@ -24,6 +24,14 @@ impl Stream {
         matches!(self, Self::Tls(_))
     }
 
+    /// Leaves TLS without a word.
+    pub(crate) fn into_socket(self) -> TcpStream {
+        match self {
+            Self::Plain(socket) => socket,
+            Self::Tls(stream) => stream.into_inner().0,
+        }
+    }
+
     /// Whether the client and the node have agreed on HTTP/2 (ALPN).
     pub(crate) fn has_agreed_on_http2(&self) -> bool {
         match self {

@@ -2,16 +2,17 @@
 //! elected leader.
 
 use std::future::pending;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use dui_client::{Code, HeldLock, Lock, LockOptions};
+use dui_client::job::Job;
+use dui_client::runs::{Run, SUFFIX};
+use dui_client::{Client, Code, Error, HeldLock, Lock, LockOptions, host, who};
 use serde::Serialize;
 use tokio::time::timeout;
 
-use super::cooldown::Cooldown;
-use super::holder::{host, warn};
-use super::runs::Recording;
-use super::slot;
+use super::holder::warn;
+use super::job_store::JobStore;
+use super::{shared_tie, slot};
 use crate::args::{ElectArgs, HoldArgs, LockArgs};
 use crate::ask::common::client::reach;
 use crate::ask::common::heritage::Heritage;
@@ -20,7 +21,7 @@ use crate::failure::Failure;
 use crate::parent::become_command;
 use crate::screen::Screen;
 use crate::signals::{Children, Signals};
-use crate::tenure::{Task, failed, loss};
+use crate::tenure::{End, Task, failed, loss};
 use crate::text::Text;
 
 /// How long the holder of a lock gets to begin its cooldown, before a process that may not wait fails.
@@ -48,23 +49,25 @@ pub(crate) async fn lock(args: LockArgs) -> Result<u8, Failure> {
     check_command(&hold)?;
     let mut signals = signals(&hold)?;
     let (client, target) = reach(&hold.ask, true).await?;
-    let client = client.with_advice(warn);
+    let client = holding(client, &hold)?;
     let mut heritage = Heritage::of(target, &client).await;
     let who = value(&hold);
     let options = options(&hold).slots(args.slots.unwrap_or(1)).who(&*who);
-    let cooldown = args
-        .cooldown
-        .map(|time| Cooldown::new(&client, &name, time));
-    if let Some(cooldown) = &cooldown
-        && cooldown.is_on().await?
+    let store = &JobStore(&client);
+    let job = args.cooldown.map(|cooldown| Job {
+        store,
+        name: &name,
+        cooldown,
+    });
+    if let Some(job) = &job
+        && job.is_skipped(None).await?
     {
         return Ok(0);
     }
-    // A waiting process gives up when another run begins, since that run may outlast the cooldown.
     let mut stop = async || {
         let begins = async {
-            match &cooldown {
-                Some(it) => it.begins().await,
+            match &job {
+                Some(it) => it.skipped(None).await,
                 None => pending().await,
             }
         };
@@ -76,7 +79,7 @@ pub(crate) async fn lock(args: LockArgs) -> Result<u8, Failure> {
     let lock = match client.lock_until(&name, &options, stop()).await {
         Ok(Ok(lock)) => lock,
         Ok(Err(done)) => return done,
-        Err(error) if error.is(Code::LockHeld) && cooldown.is_some() => {
+        Err(error) if error.is(Code::LockHeld) && job.is_some() => {
             return timeout(BEGIN_MAX, stop())
                 .await
                 .unwrap_or(Err(error.into()));
@@ -85,8 +88,11 @@ pub(crate) async fn lock(args: LockArgs) -> Result<u8, Failure> {
     };
     let run = async {
         // The mark comes first: the job needs it, so nothing else may take its room in a quota.
-        if let Some(cooldown) = &cooldown
-            && !cooldown.begin(&lock, who.clone()).await?
+        if let Some(job) = &job
+            && !job
+                .begin((lock.key(), lock.token()), &who)
+                .await
+                .map_err(not_begun)?
         {
             return Ok(0);
         }
@@ -98,15 +104,10 @@ pub(crate) async fn lock(args: LockArgs) -> Result<u8, Failure> {
             };
             heritage.set_slot(slot);
         }
-        let Some(time) = args.cooldown else {
-            return meanwhile(&lock, slot, &hold, &heritage, &mut signals).await;
-        };
-        let recording = Recording::begin(&client, &lock, time).await;
-        let end = task(&hold, &heritage).run(&lock, &mut signals).await;
-        if let Some(recording) = recording {
-            recording.end(&end).await;
+        match &job {
+            Some(job) => recorded(job, &lock, task(&hold, &heritage), &mut signals).await,
+            None => meanwhile(&lock, slot, &hold, &heritage, &mut signals).await,
         }
-        end?.code(&lock)
     };
     let done = run.await;
     let _ = lock.release().await;
@@ -120,7 +121,7 @@ pub(crate) async fn elect(args: ElectArgs) -> Result<u8, Failure> {
     check_command(&hold)?;
     let mut signals = signals(&hold)?;
     let (client, target) = reach(&hold.ask, true).await?;
-    let client = client.with_advice(warn);
+    let client = holding(client, &hold)?;
     let heritage = Heritage::of(target, &client).await;
     let (options, value) = (options(&hold), value(&hold));
     let leadership = client.campaign_until(&name, value, &options, signals.leave());
@@ -128,6 +129,49 @@ pub(crate) async fn elect(args: ElectArgs) -> Result<u8, Failure> {
     let done = meanwhile(&leadership, None, &hold, &heritage, &mut signals).await;
     let _ = leadership.resign().await;
     done
+}
+
+fn holding(client: Client, args: &HoldArgs) -> Result<Client, Failure> {
+    let client = client.with_advice(warn);
+    match args.tied {
+        true => shared_tie::tied(client).map_err(failed),
+        false => Ok(client.with_tied_leases(false)),
+    }
+}
+
+fn not_begun(error: Error) -> Failure {
+    let may_be_marked = error.may_pass();
+    let mut failure = Failure::from(error);
+    if may_be_marked {
+        failure.text += "\nthe command was not started, but its cooldown may have begun: if no other host has run it, run it without --cooldown";
+    }
+    failure
+}
+
+/// Runs the command of a job. A failed write of its record is only a warning.
+async fn recorded(
+    job: &Job<'_, JobStore<'_>>,
+    lock: &Lock,
+    task: Task<'_>,
+    signals: &mut Signals,
+) -> Result<u8, Failure> {
+    // The end writes the whole run again, and reports a failure.
+    let _ = job.record(&Run::begun(host(), lock.token())).await;
+    let began = Instant::now();
+    let end = task.run(lock, signals).await;
+    let exit_code = match &end {
+        Ok(End::Exited(code)) | Err(Failure { code, .. }) => Some(*code),
+        Ok(End::Late(_)) => None,
+        Ok(End::Lost) => return End::Lost.code(lock),
+    };
+    let run = Run::ended(host(), lock.token(), exit_code, began.elapsed());
+    if let Err(why) = job.record(&run).await {
+        let (name, why) = (job.name, Failure::from(why).text);
+        warn(&format!(
+            "cannot record this run in the key '{name}{SUFFIX}': {why}"
+        ));
+    }
+    end?.code(lock)
 }
 
 fn signals(args: &HoldArgs) -> Result<Signals, Failure> {
@@ -198,8 +242,7 @@ fn options(args: &HoldArgs) -> LockOptions {
 }
 
 fn value(args: &HoldArgs) -> String {
-    let given = args.value.clone();
-    given.unwrap_or_else(|| format!("{}:{}", host(), std::process::id()))
+    args.value.clone().unwrap_or_else(who)
 }
 
 fn stopped(name: &str) -> Failure {

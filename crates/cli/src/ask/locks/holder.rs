@@ -1,6 +1,5 @@
 //! Holder: what the parts of `dui lock` share.
 
-use std::fs::read_to_string;
 use std::io::{self, Write};
 use std::time::Duration;
 
@@ -8,11 +7,6 @@ use crate::text::Text;
 
 /// The delay before a holder repeats a request.
 pub(super) const PAUSE: Duration = Duration::from_millis(100);
-
-pub(super) fn host() -> String {
-    let host = read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    host.trim().into()
-}
 
 pub(super) fn warn(what: &str) {
     let text = Text::line(format!("dui: warning: {what}"));

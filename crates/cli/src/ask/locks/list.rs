@@ -1,8 +1,10 @@
 //! List: `dui locks` and `dui elections` show the holder of each lock or the leader of each
 //! election, and the waiting processes. `dui locks NAME` adds the last runs of that job.
 
+use std::collections::BTreeSet;
+
 use dui_client::runs::{Runs, State};
-use dui_client::{ElectionList, LockPlace, LockQueue, rfc3339};
+use dui_client::{Client, LockPlace, LockQueue, rfc3339};
 use serde::Serialize;
 
 use super::runs::locks_and_runs;
@@ -20,6 +22,15 @@ struct Listing {
     locks: Vec<LockQueue>,
     #[serde(flatten)]
     runs: Option<Runs>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tied_leases: Option<BTreeSet<String>>,
+}
+
+#[derive(Serialize)]
+struct Elections {
+    elections: Vec<LockQueue>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tied_leases: Option<BTreeSet<String>>,
 }
 
 /// Lists locks.
@@ -39,10 +50,24 @@ pub(crate) async fn locks(args: LocksArgs) -> Result<(), Failure> {
         Some(name) => client.queue(name).await.ok(),
         None => None,
     };
-    let (screen, list) = (Screen::stdout(), Listing { locks, runs });
+    let tied_leases = tied(&client, &locks).await;
+    let (screen, list) = (
+        Screen::stdout(),
+        Listing {
+            locks,
+            runs,
+            tied_leases,
+        },
+    );
     let (clock, layout) = (args.times.clock(), screen.layout());
     screen.answer(args.json, &list, || {
-        let mut text = table(&list.locks, "has it", clock.clone(), layout);
+        let mut text = table(
+            &list.locks,
+            list.tied_leases.as_ref(),
+            "has it",
+            clock.clone(),
+            layout,
+        );
         unused.iter().for_each(|it| text.push(advice(it)));
         if let Some(runs) = &list.runs {
             text.push(Text::line(""));
@@ -54,11 +79,25 @@ pub(crate) async fn locks(args: LocksArgs) -> Result<(), Failure> {
 
 /// Lists elections.
 pub(crate) async fn elections(args: LocksArgs) -> Result<(), Failure> {
-    let elections = wanted(client(&args.ask)?.elections().await?, &args);
-    let (screen, list) = (Screen::stdout(), ElectionList { elections });
+    let client = client(&args.ask)?;
+    let elections = wanted(client.elections().await?, &args);
+    let tied_leases = tied(&client, &elections).await;
+    let (screen, list) = (
+        Screen::stdout(),
+        Elections {
+            elections,
+            tied_leases,
+        },
+    );
     let (clock, layout) = (args.times.clock(), screen.layout());
     screen.answer(args.json, &list, || {
-        table(&list.elections, "leads", clock, layout)
+        table(
+            &list.elections,
+            list.tied_leases.as_ref(),
+            "leads",
+            clock,
+            layout,
+        )
     })
 }
 
@@ -67,15 +106,36 @@ fn wanted(mut queues: Vec<LockQueue>, args: &LocksArgs) -> Vec<LockQueue> {
     queues
 }
 
-fn table(queues: &[LockQueue], holds: &str, clock: Clock, layout: Layout) -> Text {
-    let mut table = Table::new(&["NAME", "STATE", "WHO", "TOKEN", "SINCE", "LEASE"]);
+/// The tied leases in these queues. `None` if the node or the leader cannot tell, or there is no queue.
+async fn tied(client: &Client, queues: &[LockQueue]) -> Option<BTreeSet<String>> {
+    queues.first()?;
+    let tied = BTreeSet::from_iter(client.tied_leases().await.ok()?);
+    let places = queues
+        .iter()
+        .flat_map(|it| it.holders.iter().chain(&it.waiting));
+    Some(
+        places
+            .filter_map(|it| tied.get(&it.lease))
+            .cloned()
+            .collect(),
+    )
+}
+
+fn table(
+    queues: &[LockQueue],
+    tied: Option<&BTreeSet<String>>,
+    holds: &str,
+    clock: Clock,
+    layout: Layout,
+) -> Text {
+    let mut table = Table::new(&["NAME", "STATE", "WHO", "TOKEN", "SINCE", "LEASE", "TIED"]);
     for queue in queues {
         for holder in &queue.holders {
             let state = Cell::painted(holds, Paint::Good);
-            table.row(row(queue, state, holder, &clock));
+            table.row(row(queue, state, holder, tied, &clock));
         }
         for place in &queue.waiting {
-            table.row(row(queue, "waits".into(), place, &clock));
+            table.row(row(queue, "waits".into(), place, tied, &clock));
         }
     }
     let mut text = table.render(layout);
@@ -138,11 +198,25 @@ fn duration(ms: u64) -> String {
     }
 }
 
-fn row(queue: &LockQueue, state: Cell, place: &LockPlace, clock: &Clock) -> Vec<Cell> {
+fn row(
+    queue: &LockQueue,
+    state: Cell,
+    place: &LockPlace,
+    tied: Option<&BTreeSet<String>>,
+    clock: &Clock,
+) -> Vec<Cell> {
     let name = queue.name.as_str().into();
     if queue.is_stray(place) {
         let (state, key) = (Cell::painted("blocks", Paint::Bad), Cell::value(&place.key));
-        return vec![name, state, key, "-".into(), "-".into(), "-".into()];
+        return vec![
+            name,
+            state,
+            key,
+            "-".into(),
+            "-".into(),
+            "-".into(),
+            "-".into(),
+        ];
     }
     vec![
         name,
@@ -151,5 +225,13 @@ fn row(queue: &LockQueue, state: Cell, place: &LockPlace, clock: &Clock) -> Vec<
         place.token.to_string().into(),
         clock.show(&place.since).into(),
         place.lease.as_str().into(),
+        tied.map_or("-", |it| {
+            if it.contains(&place.lease) {
+                "yes"
+            } else {
+                "no"
+            }
+        })
+        .into(),
     ]
 }

@@ -85,6 +85,12 @@ pub enum Method {
     /// Lists changes, or the entries of a moment, with who and when.
     #[doc(hidden)]
     History = 34,
+    /// Stays open while a lease is tied to a process.
+    #[doc(hidden)]
+    Tie = 35,
+    /// Lists the tied leases.
+    #[doc(hidden)]
+    Ties = 36,
 }
 
 /// Which leaders of older releases know a method.
@@ -158,6 +164,8 @@ impl Method {
             Self::ConsulWait => (Rights, Long, Normal),
             Self::Top => (Rights, Short, Normal),
             Self::History => (Rights, Short, Normal),
+            Self::Tie => (Rights, Long, Normal),
+            Self::Ties => (Rights, Short, Normal),
         }
     }
 }

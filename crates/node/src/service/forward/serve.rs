@@ -35,6 +35,7 @@ use crate::service::rights::login::Login;
 use crate::service::rights::own::Demand;
 use crate::service::roster::Ask;
 use crate::service::route::{Call, Effect};
+use crate::service::ties::{AllTied, Tied};
 use crate::service::top;
 use crate::service::watch::follower::JUDGED;
 use crate::streams::Tunnel;
@@ -175,6 +176,8 @@ impl<'a> Request<'a> {
             Method::MoveLeader => self.call::<MoveLeaderRequest>(decode(bytes)?),
             Method::History => self.call::<dui_kv::history::Ask>(decode(bytes)?),
             Method::Top => self.call(top::Ask),
+            Method::Tie => self.call::<Tied>(decode(bytes)?),
+            Method::Ties => self.call(AllTied),
             Method::Watch => Box::pin(self.watch()),
         })
     }

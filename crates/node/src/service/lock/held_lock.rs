@@ -22,7 +22,7 @@ const FIRST_ROUND_MS: u64 = 1_000;
 #[derive(Debug)]
 #[must_use = "dropping a lock releases it"]
 pub struct Lock {
-    lease: Lease,
+    pub(super) lease: Lease,
     place: Place,
 }
 

@@ -3,6 +3,7 @@
 pub(super) mod election;
 pub(super) mod held_lock;
 pub mod holding;
+mod lead;
 pub(super) mod order;
 pub(super) mod queue;
 mod reading;
