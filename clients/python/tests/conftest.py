@@ -7,7 +7,8 @@ import signal
 import time
 
 import pytest
-from cluster import Node, eventually
+from cluster import Node, binary, eventually
+from either import Either
 
 import dui
 from dui.keeping import Keeping
@@ -81,6 +82,20 @@ def connect(request):
     for client in clients:
         client.close()
     loop.close()
+
+
+@pytest.fixture(params=["Client", "AsyncClient"])
+def either(request, dui_node):
+    """Runs a test with each client, and closes the clients before `dui_node` ends."""
+    made = Either(request.param)
+    yield made
+    made.end()
+
+
+@pytest.fixture
+def built(monkeypatch):
+    """Makes the fixtures of the package's plugin start the program that is tested."""
+    monkeypatch.setenv("DUI_BIN", binary())
 
 
 @pytest.fixture

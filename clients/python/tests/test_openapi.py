@@ -30,11 +30,12 @@ LEFT_OUT = {
     "resignFromElection": "each candidate has a lease of its own, which `resign` revokes",
 }
 # A client calls these by itself, for the locks and leases that it keeps.
-OWN_CALLS = {"renewLeases", "watchLeases"}
+OWN_CALLS = {"renewLeases", "watchLeases", "tieLease"}
 # The command needs these, so the Rust client has hidden methods for them.
 HIDDEN = {("Rust", "getLock")}
 # A method has the name of its operation, with or without `get` or `list`, except for these.
 METHODS = {
+    "beginJob": "once", "endJob": "once",
     "acquireLock": "lock", "askMembers": "query", "campaignInElection": "campaign", "compactConsistent": "compact",
     "createInvitation": "invite", "deleteConsistentByQuery": "delete_consistent", "deleteShared": "delete",
     "deleteSharedByQuery": "delete", "demoteManager": "demote", "deregisterInstance": "deregister",

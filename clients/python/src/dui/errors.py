@@ -165,8 +165,6 @@ Code = Literal[
     "wrong_method",
     "ambiguous_name",
     "lock_held",
-    "job_skipped",
-    "not_direct",
     "member_alive",
     "forget_self",
     "not_parted",
@@ -222,5 +220,7 @@ Code = Literal[
     "token_exists",
     "own_files",
     "roster_full",
+    "job_skipped",
+    "not_direct",
 ]
 """The codes of this version. A newer node may have more."""

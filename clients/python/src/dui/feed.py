@@ -12,7 +12,7 @@ from typing import Any, Generic, TypeVar
 
 from .asking import Asking
 from .calling import call
-from .errors import Closed, Error, Timeout, TooLarge
+from .errors import Closed, Error, Problem, Timeout, TooLarge
 from .following import Following
 from .process import Scope
 from .reports import LOG
@@ -24,6 +24,8 @@ from .watch import Complete
 S = TypeVar("S")
 # The pauses after an error that does not pass by itself, and after the limit of size.
 REFUSED_S, TOO_LARGE_S = 5.0, 30.0
+# The pause while the node of a new mirror is starting.
+STARTING_S = 0.05
 
 
 class Feed(Generic[S]):
@@ -60,7 +62,13 @@ class Feed(Generic[S]):
             if self.began + limit < now() < self.follower._due:
                 raise Timeout(self._api._exchange.nodes.current, f"{limit:g} s")
             await self.scope.sleep(self.follower._due - now())
-            await self.follower._step(self.scope)
+            try:
+                await self.follower._step(self.scope)
+            except Problem as problem:
+                # A node refuses lookups in its first second, and a service often starts together with its node.
+                if problem.code != "not_ready" or now() > self.began + self._api._timeout:
+                    raise
+                await self.scope.sleep(STARTING_S)
             while self.follower._ready:
                 await self._take(self.follower._ready.popleft())
         self.follower._retry, self._changes = True, 0
