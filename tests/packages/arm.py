@@ -83,7 +83,8 @@ def packages(show: verdict.Show, prefix: pathlib.Path) -> pathlib.Path:
     name = f"dui-{version}-linux-{ARM}"
 
     def native() -> tuple[str, set[pathlib.Path]]:
-        files = {*folder.glob(f"dui-{version}-linux-{X86}.*"), *folder.glob(f"dui_{version}-1_amd64.deb")}
+        files = {*folder.glob(f"dui-{version}-linux-{X86}.*"), *folder.glob(f"dui_{version}-1_amd64.deb"),
+                 *folder.glob(f"dui_bin-{version}-*{X86}.whl")}
         return user.succeed("docker", "images", "--quiet", "dui"), files
 
     before, built = native(), os.environ.get("DUI_ARM_BIN")
@@ -112,6 +113,9 @@ def packages(show: verdict.Show, prefix: pathlib.Path) -> pathlib.Path:
     root = {path: content for layer in manifest["Layers"] for path, content in files_of(image[layer]).items()}
     architecture = json.loads(image[manifest["Config"]])["architecture"]
     show.must((architecture, root["dui"]) == ("arm64", binary.read_bytes()), "so is the image")
+    for platform in f"manylinux2014_{ARM}", f"musllinux_1_1_{ARM}":
+        show.must(dist.install_binary(folder, platform, prefix / platform) == binary.read_bytes(),
+                  f"pip installs this binary for {platform}")
     libraries = {one["name"] for one in json.loads((folder / f"{name}.cdx.json").read_text())["components"]}
     show.must({"openraft", "glibc"} <= libraries, f"the SBOM has {len(libraries)} libraries")
     return binary

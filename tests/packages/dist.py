@@ -1,8 +1,13 @@
-"""The files of `make dist` are complete and reproducible, and dui from the tarball forms a cluster."""
+"""The files of `make dist` are complete and reproducible, and dui from the tarball forms a cluster.
+
+The two wheels give pytest a node.
+"""
 
 import json
 import os
+import pathlib
 import subprocess
+import sys
 
 from tests.harness import lab, verdict
 from tests.packages import user
@@ -10,7 +15,8 @@ from tests.packages import user
 ARCH = os.uname().machine
 # The names of Debian and Docker.
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
-ENDINGS = [f"{ARCH}.tar.gz", f"{ARCHITECTURES[ARCH]}.deb", f"{ARCH}.image.tar.gz", ".tgz", ".whl", f"{ARCH}.cdx.json"]
+ENDINGS = [f"{ARCH}.tar.gz", f"{ARCHITECTURES[ARCH]}.deb", f"{ARCH}.image.tar.gz", ".tgz", f"{ARCH}.cdx.json",
+           "any.whl", f"{ARCH}.whl"]
 SHARED = [
     "man/man1/dui.1.gz",
     "man/man1/dui-lock.1.gz",
@@ -21,6 +27,35 @@ SHARED = [
     "doc/dui/NOTICES",
     "doc/dui/examples/resolved.conf",
 ]
+TEST = """
+def test_a_write(dui_client):
+    dui_client.put_consistent("greeting", b"hello")
+    assert dui_client.get_consistent("greeting").value == b"hello"
+"""
+
+
+def install_binary(dist: pathlib.Path, platform: str, target: pathlib.Path) -> bytes:
+    """Lets pip choose and install the wheel `dui-bin` for another platform. Returns its binary."""
+    user.succeed(sys.executable, "-m", "pip", "install", "--no-index", "--find-links", dist, "--only-binary=:all:",
+                 "--platform", platform, "--target", target, "dui-bin")
+    return (target / "bin/dui").read_bytes()
+
+
+def wheels(show: verdict.Show, dist: pathlib.Path, binary: pathlib.Path) -> None:
+    with user.empty_directory() as home:
+        user.succeed(sys.executable, "-m", "venv", "venv")
+        scripts = home / "venv/bin"
+        user.succeed(scripts / "pip", "install", *dist.glob(f"dui_bin-*{ARCH}.whl"), *dist.glob("dui_client-*.whl"),
+                     "pytest")
+        version = user.succeed(scripts / "dui", "--version")
+        show.must(version == user.succeed(binary, "--version"), f"pip installs the command: {version.strip()}")
+        licences = {path.name for path in home.rglob("dui_bin-*.dist-info/licenses/*") if path.stat().st_size}
+        show.must(licences == {"LICENSE", "NOTICES"}, "its wheel has the licence and the notices")
+        show.must(install_binary(dist, f"musllinux_1_1_{ARCH}", home / "musl") == binary.read_bytes(),
+                  "pip also takes it for a system with musl")
+        (home / "test_node.py").write_text(TEST)
+        show.passes("with the two wheels, pytest has a node, without DUI_BIN and without dui in PATH",
+                    scripts / "pytest", "--quiet", env={"PATH": str(home), "HOME": str(home)})
 
 
 def main(show):
@@ -43,6 +78,8 @@ def main(show):
     sample = names & {"openraft", "glibc", "syn", "proptest"}
     show.must(sample == {"openraft", "glibc"}, f"the SBOM has {len(names)} libraries, without those of macros or tests")
 
+    wheels(show, dist, pathlib.Path(binary).resolve())
+
     [tarball] = dist.glob(f"*{ENDINGS[0]}")
     with user.empty_directory() as prefix:
         user.succeed("tar", "--extract", "--strip-components=1", "--file", tarball)
@@ -53,4 +90,4 @@ def main(show):
 
 
 if __name__ == "__main__":
-    verdict.run("dist", main, namespace=False, limits=[__doc__])
+    verdict.run("dist", main, namespace=False, limits=[" ".join(__doc__.split())])

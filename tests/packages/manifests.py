@@ -83,7 +83,7 @@ class Repository(unittest.TestCase):
         found += [(name, one["version"]) for name, one in WORKSPACE["dependencies"].items() if "path" in one]
         pages = ("install", "production", "containers", "kubernetes", "upgrade")
         for path in tracked("deploy", *(f"docs/{page}.md" for page in pages)):
-            names = re.findall(r"\bdui(?:_client)?[-_:](\d+\.\d+\.\d+)", (REPO / path).read_text())
+            names = re.findall(r"\bdui(?:_client|_bin)?[-_:](\d+\.\d+\.\d+)", (REPO / path).read_text())
             found += [(path, version) for version in names]
         self.assertEqual([(where, version) for where, version in found if version != VERSION], [])
 
