@@ -97,7 +97,7 @@ def ways(show: verdict.Show, protected: Entrant, plain: Entrant) -> None:
 
 def main(show: verdict.Show) -> None:
     lab.need("strace", "apt-get install strace")
-    natives.root()
+    natives.built("native-load")
     show.binary = lab.binary()
     lab.enter_namespace()
     with contextlib.ExitStack() as ends:

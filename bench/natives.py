@@ -29,19 +29,25 @@ LED_S = 60
 
 @functools.cache
 def root() -> pathlib.Path:
-    """Unpacks the peers, and builds the load. Call this before entering a network namespace."""
+    """Unpacks the peers. Call this before entering a network namespace."""
     lab.need("java", "apt-get install default-jre-headless")
     peers.etcd()
-    found = peers.unpacked("native-peers", *PACKAGES, libraries=True, suite=SUITE).resolve()
+    return peers.unpacked("native-peers", *PACKAGES, libraries=True, suite=SUITE).resolve()
+
+
+@functools.cache
+def built(program: str) -> pathlib.Path:
+    """Builds a Go program of `bench` with the clients of dui and of the peers."""
+    found = root()
     go, sources = found / f"usr/lib/go-{GO}", found / "usr/share/gocode"
     client = sources / "src/github.com/buming/dui/clients/go"
     shutil.rmtree(client, ignore_errors=True)
     shutil.copytree(lab.REPO / "clients/go", client)
     variables = {"GOROOT": str(go), "GOPATH": str(sources), "GO111MODULE": "off", "GOCACHE": str(found / "cache"),
                  "GOFLAGS": "", "CGO_ENABLED": "0"}
-    subprocess.run([go / "bin/go", "build", f"-gcflags=all=-lang=go{GO}", "-o", found / "native-load", "."],
-                   cwd=lab.REPO / "bench/native-load", env=os.environ | variables, check=True)
-    return found
+    subprocess.run([go / "bin/go", "build", f"-gcflags=all=-lang=go{GO}", "-o", found / program, "."],
+                   cwd=lab.REPO / "bench" / program, env=os.environ | variables, check=True)
+    return found / program
 
 
 class Peer(stores.Store):
@@ -184,7 +190,7 @@ def entrant(stage: lab.Stage, kind: type[stores.Store], home: pathlib.Path, port
     store = kind(stage, MEMBERS, home / f"store-{port}", port)
     with contextlib.ExitStack() as ends:
         ends.callback(store.end)
-        argv = [str(root() / "native-load"), *store.access.flags("-ca", "-token"), *flags, name.lower()]
+        argv = [str(built("native-load")), *store.access.flags("-ca", "-token"), *flags, name.lower()]
         load = ends.enter_context(subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
         made = Entrant(store, name, load)
         for worker in made.workers.values():

@@ -24,7 +24,7 @@ def sample(it: natives.Entrant, args: argparse.Namespace) -> loads.Sample:
 
 
 def main(args: argparse.Namespace) -> None:
-    natives.root()
+    natives.built("native-load")
     lab.enter_namespace()
     stage, entrants = lab.Stage("one-way"), []
     kind = stores.DuiWithKeyFiles if args.open else stores.Dui

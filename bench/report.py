@@ -14,13 +14,14 @@ from tests.harness.result import HOLDS, Figure, Result, Samples, release
 
 RESULTS, PAGE, README = "bench/results", "docs/benchmarks.md", "README.md"
 TABLES = ("members", "leader", "aims", "strain", "shared", "services", "dashboard", "memory", "start", "containers",
-          "suites", "natives", "ways")
+          "suites", "natives", "ways", "successor")
 # These tables have a chart with this title. A figure named "ROW: COLUMN" is one of their cells.
 GRIDS = {"put": "Puts", "get": "Linearizable gets", "held": "Memory of a member after the load"}
 # The figures that the README repeats, with their programs.
 HEADLINES = {
     "100 nodes: a node crashes (`kill -9`)": ("members", "all of 100 nodes know of a crashed process"),
     "100 nodes: a host goes silent": ("members", "all of 100 nodes know of a silent host"),
+    "`kill -9` of the holder: until the successor works": ("successor", "a successor takes a crashed program's lock"),
     "64 clients: put rate": ("native-speed", "consistent puts of 256 bytes, 3 members, 64 clients"),
     "64 clients: put CPU": ("native-speed", "CPU time of all members for one such put"),
     "1 client: put rate": ("native-speed", "the same puts from one client"),
