@@ -149,7 +149,8 @@ class Ties:
             self._placed.discard(lease)
             if not self._waiting or len(self._placed) >= TIES_MAX or self._process.closed.is_set:
                 return
-            del self._waiting[successor := next(iter(self._waiting))]
+            successor = next(iter(self._waiting))
+            del self._waiting[successor]
             self._placed.add(successor)
         self._start(successor, Signal())
 
