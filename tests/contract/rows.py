@@ -10,6 +10,7 @@ import ctypes
 import dataclasses
 import itertools
 import os
+import pathlib
 import signal
 import threading
 import time
@@ -378,43 +379,50 @@ def proxied(it: Part) -> None:
 @row("its process is killed, with a tied lease", node=lambda scene: scene.worker, spends=True, new=True,
      embedded=NO_TIES)
 def dies(it: Part) -> None:
-    held, leader = it.holds(LONG_TTL, "nest" if it.kind == "command" else "lock"), it.holds(LONG_TTL, "elect")
-    wanted, rival = it.waits(LONG_TTL)
-    successors = {held: it.rival(held), leader: it.rival(leader, "elect"), wanted: it.rival(wanted)}
-    it.is_tied(held, leader, wanted)
+    held, leader, (wanted, rival) = it.holds(LONG_TTL), it.holds(LONG_TTL, "elect"), it.waits(LONG_TTL)
+    nested = [it.holds(LONG_TTL, "nest") for _ in range(2 if it.kind == "command" else 0)]
+    successors = {name: it.rival(name) for name in [held, wanted, *nested]} | {leader: it.rival(leader, "elect")}
+    it.is_tied(*successors)
     if it.scene.leader_lists_ties:
         header, *lines = map(str.split, it.scene.town.dui(it.scene.managers[0], "locks", held).splitlines())
         column = header.index("TIED") - len(header)
         assert [line[column] for line in lines] == ["yes", "no"], lines
 
-    def succeeds(name: str) -> None:
-        it.until(f"the successor has {name}", lambda: it.queue(name)["holders"][0]["lease"] == successors[name],
-                 AT_ONCE_S)
+    def has_passed(name: str) -> bool:
+        return bool(it.queue(name)["holders"][0]["lease"] == successors[name])
 
-    with slow_to_die(it, held) as is_dying:
+    with lingering(it, *nested) if nested else contextlib.nullcontext():
         it.player.kill()
         it.revoke(rival)
-        succeeds(leader)
-        succeeds(wanted)
-        if is_dying:
-            is_dying()
+        it.until("the successors have their locks", lambda: all(map(has_passed, [held, leader, wanted])), AT_ONCE_S)
+        if nested:
             it.scene.outlast(2)
-            assert it.queue(held)["holders"][0]["lease"] != successors[held], "the lock has passed on too early"
-    succeeds(held)
+        assert not any(map(has_passed, nested)), "a lock has passed on before a descendant has ended"
+    it.until("the other locks pass on", lambda: all(map(has_passed, nested)), AT_ONCE_S)
 
 
 @contextlib.contextmanager
-def slow_to_die(it: Part, name: str) -> Iterator[Callable[[], object] | None]:
-    """Keeps a killed descendant of `dui lock` from ending, as a slow disk can. Yields a wait for that kill."""
-    if it.kind != "command":
-        yield None
-        return
-    descendant, ptrace = int(it.expect("descendant", name).rest), ctypes.CDLL(None).ptrace
-    assert ptrace(PTRACE_SEIZE, descendant, None, ctypes.c_long(PTRACE_O_TRACEEXIT)) == 0, "ptrace is refused"
+def lingering(it: Part, slow: str, unguarded: str) -> Iterator[None]:
+    """Lets a descendant under each of two locks outlive `dui lock`.
+
+    The first one gets its SIGKILL, but cannot end, as on a slow disk. The second one loses its guard.
+    """
+
+    def parent(process: int) -> int:
+        return int(pathlib.Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()[1])
+
+    traced, orphan = (int(it.expect("descendant", name).rest) for name in (slow, unguarded))
+    ptrace = ctypes.CDLL(None).ptrace
+    assert ptrace(PTRACE_SEIZE, traced, None, ctypes.c_long(PTRACE_O_TRACEEXIT)) == 0, "ptrace is refused"
     try:
-        yield lambda: it.until("the descendant is killed", lambda: os.waitpid(descendant, os.WNOHANG)[0], AT_ONCE_S)
+        # A running `dui lock` would kill the descendants in place of its guard.
+        it.player.signal(signal.SIGSTOP)
+        os.kill(parent(parent(orphan)), signal.SIGKILL)
+        yield
+        it.until("the guard kills the descendant", lambda: os.waitpid(traced, os.WNOHANG)[0], AT_ONCE_S)
     finally:
-        ptrace(PTRACE_DETACH, descendant, None, None)
+        ptrace(PTRACE_DETACH, traced, None, None)
+        os.kill(orphan, signal.SIGKILL)
 
 
 @row("its process is killed, with the default settings", tied="", spends=True, new=True, embedded=NO_TIES)
