@@ -133,8 +133,6 @@ const (
 	CodeWrongMethod        Code = "wrong_method"
 	CodeAmbiguousName      Code = "ambiguous_name"
 	CodeLockHeld           Code = "lock_held"
-	CodeJobSkipped         Code = "job_skipped"
-	CodeNotDirect          Code = "not_direct"
 	CodeMemberAlive        Code = "member_alive"
 	CodeForgetSelf         Code = "forget_self"
 	CodeNotParted          Code = "not_parted"
@@ -190,6 +188,8 @@ const (
 	CodeTokenExists        Code = "token_exists"
 	CodeOwnFiles           Code = "own_files"
 	CodeRosterFull         Code = "roster_full"
+	CodeJobSkipped         Code = "job_skipped"
+	CodeNotDirect          Code = "not_direct"
 )
 
 // CodeOf returns the code of a refused request. If the error is not from a node, the

@@ -65,7 +65,7 @@ func (n *node) port() string { return n.client[strings.LastIndex(n.client, ":")+
 
 // fromEnv calls FromEnv with only these variables, each as NAME=VALUE.
 func fromEnv(t *testing.T, set ...string) (*Client, error) {
-	for _, name := range strings.Fields("ADDR CLIENT_PORT TOKEN TOKEN_FILE CA_FILE CLIENT_CERT CLIENT_KEY") {
+	for _, name := range strings.Fields("ADDR CLIENT_PORT TOKEN TOKEN_FILE CA_FILE CLIENT_CERT CLIENT_KEY TIED_LEASES") {
 		t.Setenv("DUI_"+name, "")
 		// A node that starts later must not inherit it.
 		defer os.Unsetenv("DUI_" + name)
