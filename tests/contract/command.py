@@ -3,8 +3,8 @@
     command.py DUI
 
 The work under a lock is a shell that reports SIGTERM, and goes on. So the lock counts as lost when that shell is gone.
-`once` is `dui lock --cooldown`. Only this player has `nest NAME TTL_S`: it is `lock`, but the shell starts a process in
-another session, and the event `descendant` has its id.
+`once` is `dui lock --cooldown`. Only this player has `nest NAME TTL_S`: it is `lock`, but the shell waits for a process
+in another session, and the event `descendant` has its id.
 """
 
 import contextlib
@@ -20,8 +20,9 @@ from collections.abc import Callable
 
 DUI = sys.argv[1]
 # The shell ends with its input. SIGTERM interrupts a `read`, which then has a status above 128.
-WORK = 'trap "echo stop" TERM; echo $$ $DUI_TOKEN_REVISION $!; until read -r; (($? == 1)); do :; done'
-NESTED = f"setsid sleep 600 <&- >&- 2>&- & {WORK}"
+WORK = 'trap "echo stop" TERM; echo $$ $DUI_TOKEN_REVISION; until read -r; (($? == 1)); do :; done'
+# This shell does not end with its input: a command that ends by itself may leave a daemon behind.
+NESTED = "setsid sleep 600 <&- >&- 2>&- & echo $$ $DUI_TOKEN_REVISION $!; wait"
 PRINTING = threading.Lock()
 processes: dict[str, subprocess.Popen[str]] = {}
 # For each held lock, a descriptor that is readable once its shell has ended.

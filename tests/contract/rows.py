@@ -54,7 +54,7 @@ def row(event: str, fresh: bool = False, node: Callable[[Scene], net.Host] | Non
     return lambda play: ROWS.append(Row(event, play, fresh, node, tied, spends, new, but))
 
 
-def goes_on(it: Part, fault: Callable[[], object], lasts: Callable[[], object] = lambda: None,
+def goes_on(it: Part, fault: Callable[[], object], lasts: Callable[[], object] | None = None,
             tied: bool = True) -> None:
     """The holder keeps its lock, the waiter its place, and the follower misses nothing. Ties come back."""
     held, (wanted, rival), prefix = it.holds(), it.waits(), it.follows()
@@ -64,7 +64,10 @@ def goes_on(it: Part, fault: Callable[[], object], lasts: Callable[[], object] =
     it.together(fault)
     for value in 1, 2:
         it.put(f"{prefix}a", value)
-    it.together(lasts)
+    if lasts:
+        if tied:
+            it.is_tied(held, wanted)
+        it.together(lasts)
     it.revoke(rival)
     assert it.gets(wanted).rest == str(place)
     it.shows(prefix, a=2)
@@ -458,7 +461,7 @@ def closed(it: Part) -> None:
             it.expect("ended failed", name)
 
 
-@row("it takes thousands of locks", spends=True)
+@row("it takes thousands of locks", tied="", spends=True)
 def many(it: Part) -> None:
     leads, count = it.holds(verb="elect"), 10 if it.kind == "command" else it.scene.many
     # All at once would measure the machine.
