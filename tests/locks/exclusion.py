@@ -12,7 +12,8 @@ otherwise the show would prove nothing. A holder whose session outlives its writ
 
 Six more processes share a lock with three slots, and run `slot_holder.py`. No slot number may have two holders.
 
-`programs.py` adds a lock that the command, an embedded node and the clients share without any store.
+`programs.py` adds a lock that the command, an embedded node and the clients share without any store. Their
+leases are tied. They are killed often, some run in containers, and some behind proxies that end their connections.
 
 `SOAK_MINUTES` sets a shorter time than half an hour, to try the show.
 """
@@ -262,5 +263,6 @@ if __name__ == "__main__":
         "no key has two holders with living sessions",
         "no slot number has two holders; with a wrong rule for the numbers, some would",
         "no two programs are at work at once, except for a quarter of the ttl after a key is deleted",
+        "with a tied lease, most successors of a killed program begin within a quarter of the ttl; without one, none",
         f"a lock that is released belongs to the next one within {FREE_MS_MAX} ms",
     ])
