@@ -2,6 +2,8 @@
 
 Each host has a manager, and its job asks only that node, as a line of cron does. So a killed leader also takes
 the node from a job. If that job has already left its mark, nobody runs it, but its host must report a failure.
+
+Then `replicas.py` lets programs in three languages start one job together with such a line, under the same faults.
 """
 
 import collections
@@ -11,6 +13,7 @@ import random
 import time
 
 from tests.harness import joined, lab, net, verdict
+from tests.locks import replicas
 
 NAMES = 100
 CONTROLS = 4
@@ -111,6 +114,22 @@ def judge_records(show: verdict.Show, town: joined.Joined, starts: list[Start]) 
               f"{len(quiet)} runs ended without a warning, {len(wrong)} with a wrong record" + lab.listed(wrong))
 
 
+def play_replicas(show: verdict.Show, town: joined.Joined, hosts: list[net.Host]) -> None:
+    faults, starters = Faults(town), replicas.Replicas(show, town, hosts)
+    with starters.running(), concurrent.futures.ThreadPoolExecutor(1) as pool:
+        control = starters.play(0, cooldown_s=0)
+        show.must(replicas.twice([control]), f"replicas: without a cooldown, the job ran {len(control.runs)} times")
+        playing = pool.submit(lambda: [starters.play(number) for number in range(replicas.ROUNDS)])
+        while not playing.done():
+            faults.move()
+            faults.kill()
+    rounds = playing.result()
+    met = sum(any(it.began <= at <= it.ended for at in faults.kills) for it in rounds)
+    show.must(min(len(faults.moves), met) >= FAULTS_MIN, f"replicas: {len(faults.moves)} leaders were moved and "
+              f"{len(faults.kills)} killed, with kills amid the starts of {met} rounds")
+    replicas.judge(show, rounds)
+
+
 def main(show: verdict.Show) -> None:
     *hosts, laptop = net.hosts(show, 4)
     town = joined.Joined(show, laptop)
@@ -127,6 +146,7 @@ def main(show: verdict.Show) -> None:
     starts = [job.result() for job in jobs]
     judge(show, starts, faults)
     judge_records(show, town, starts)
+    play_replicas(show, town, hosts)
 
 
 if __name__ == "__main__":
@@ -134,4 +154,6 @@ if __name__ == "__main__":
         f"none of {NAMES} jobs runs twice, while leaders are moved and killed",
         f"at least {RAN_MIN} run; for each other one, a host reports a failure",
         "each run is recorded once, or its host prints a warning",
+        f"replicas in Rust, Go and Python and a line of cron start one job together {replicas.ROUNDS} times, while "
+        "leaders and replicas are killed: it never runs twice, and each run is recorded, a killed one as lost",
     ])
