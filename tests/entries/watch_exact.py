@@ -6,8 +6,11 @@ etcd's own client, and each of these uses one node. The others use dui's client,
 continues at another node. The changes come from dui's clients. Meanwhile the leader is
 killed three times, and the history is compacted. `etcd-load/exact.go` compares the
 reported changes with the answers to the writes.
+
+Then `mirrors.py` checks the mirrors of the clients, in a cluster of its own.
 """
 
+from tests.entries.mirrors import Mirrors
 from tests.harness import lab, net, stores, verdict
 
 CHANGES = 10_000
@@ -47,6 +50,10 @@ def main(show):
     wrong = [f"{watch['at']}: {watch['wrong']}" for watch in watches if watch["wrong"]]
     show.must(not wrong, f"{len(watches) - len(wrong)} of {len(watches)} watches tell each change once, in order"
               + lab.listed(wrong))
+    show.end_processes()
+    mirrors = Mirrors(show)
+    mirrors.play()
+    mirrors.judge()
 
 
 def compact(dui, place):
@@ -62,4 +69,6 @@ if __name__ == "__main__":
     verdict.run("watch-exact", main, namespace=False, limits=[
         f"{CHANGES:,} changes through {LEADERS} ends of a leader and a compaction, on 100 watches at {3 + WORKERS} nodes:",
         "each watch tells each change once, in order",
+        "under random transactions, killed nodes, compactions and a restore, a mirror shows only states that the store "
+        "has had, never goes back, and catches up",
     ])
