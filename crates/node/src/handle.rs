@@ -97,6 +97,7 @@ pub struct Handle {
     pub(crate) shared_syncs: Option<Timings>,
     pub(crate) small_files: Option<SmallFiles>,
     pub(crate) leave_timeout: Duration,
+    pub(crate) is_first: bool,
 }
 
 impl Handle {
@@ -434,6 +435,12 @@ impl Handle {
     pub async fn has_entries_of_peers(&self) -> Result<bool, HandleError> {
         let has = |peer: &mut Peer, now| peer.sync_entries(now) && peer.settled(now);
         self.core.ask(has).await
+    }
+
+    /// Whether no peer can be older: this node searches nowhere, and nobody knew its port.
+    #[doc(hidden)]
+    pub fn is_first(&self) -> bool {
+        self.is_first
     }
 
     /// Whether this node may still lack members that its peers know.

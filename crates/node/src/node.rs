@@ -253,6 +253,8 @@ impl Node {
         let links = board.read();
         let links = links.iter().filter(|line| line.error.is_none());
         peer.set_links(&links.map(|line| line.name).collect::<Vec<_>>());
+        let is_first =
+            options.discovery.is_empty() && options.peer_port.number == 0 && state.known.is_empty();
         let budget = Budget::new(usize::try_from(options.request_bytes_max).unwrap_or(usize::MAX));
         let rpc_server = RpcServer::new(setup.cluster.clone(), prover.clone(), budget.clone());
         let rpc_server = Arc::new(rpc_server);
@@ -323,6 +325,7 @@ impl Node {
             shared_syncs,
             small_files,
             leave_timeout: options.leave_timeout,
+            is_first,
         };
         Ok(Launch {
             member,

@@ -95,7 +95,7 @@ pub(crate) async fn follow(
 
 /// Resolves when the catalog has the instances of the peers, and those whose holders return.
 async fn synced(state: &State) {
-    while state.node.has_entries_of_peers().await != Ok(true) {
+    while !state.node.is_first() && state.node.has_entries_of_peers().await != Ok(true) {
         sleep(ASK_EVERY).await;
     }
     _ = timeout(OWNERS_MAX, owners_known(state)).await;
