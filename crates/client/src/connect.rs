@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::future::poll_fn;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -75,6 +75,8 @@ pub(crate) struct Reach {
     #[cfg(feature = "tls")]
     pub(crate) server_name: Option<rustls::pki_types::ServerName<'static>>,
     pub(crate) source: Option<IpAddr>,
+    /// Binds each socket first. Otherwise a proxy on this host could get the same source port.
+    pub(crate) has_own_port: bool,
 }
 
 impl Reach {
@@ -101,6 +103,9 @@ impl Reach {
         let mut connector = HttpConnector::new_with_resolver(self.names.clone());
         connector.set_nodelay(true);
         connector.set_local_address(self.source);
+        if self.has_own_port && self.source.is_none() {
+            connector.set_local_addresses(Ipv4Addr::UNSPECIFIED, Ipv6Addr::UNSPECIFIED);
+        }
         connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
         #[cfg(feature = "tls")]
         {

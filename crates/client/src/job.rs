@@ -33,6 +33,9 @@ const KNOWN_SINCE: u32 = 8;
 
 /// The consistent entries, with the rights of the job's client.
 pub trait Store: Sync {
+    /// Whether the job may begin after an error all the same, by a repeated request.
+    const IS_REPEATED: bool;
+
     fn get(&self, key: &str)
     -> impl Future<Output = Result<Option<ConsistentEntry>, Error>> + Send;
     /// Returns the revision of the write.
@@ -88,8 +91,10 @@ impl<S: Store> Job<'_, S> {
     /// cooldown. A repeated call finds its own mark.
     pub async fn begin(&self, lock: (&str, u64), who: &str) -> Result<bool, Error> {
         let (store, key) = (self.store, &self.mark_key());
+        // A lease that takes the lock again has the same key.
+        let own = format!(" with token {} under {}", lock.1, lock.0);
         loop {
-            let revision = match self.mark(Some(lock.0)).await? {
+            let revision = match self.mark(Some(&own)).await? {
                 Mark::Own => return Ok(true),
                 Mark::Recent => return Ok(false),
                 Mark::Free(revision) => revision,
@@ -98,7 +103,7 @@ impl<S: Store> Job<'_, S> {
             let lease = &store.grant(ttl).await?.id;
             let put = Put {
                 key,
-                value: format!("{who} under {}", lock.0).into(),
+                value: format!("{who}{own}").into(),
                 revision,
                 lease,
                 lock: Some(lock),
@@ -110,7 +115,10 @@ impl<S: Store> Job<'_, S> {
             if store.details(lease).await.is_ok_and(|it| it.key_count > 0) {
                 return Ok(true);
             }
-            let _ = timeout(REVOKE_MAX, store.revoke(lease)).await;
+            // A repeated request may have found this mark, and have begun the run.
+            if !(S::IS_REPEATED && error.may_pass()) {
+                let _ = timeout(REVOKE_MAX, store.revoke(lease)).await;
+            }
             // With several slots, other holders try the same.
             if !error.is(Code::ConditionFailed) {
                 return Err(error);
@@ -152,6 +160,7 @@ impl<S: Store> Job<'_, S> {
         format!("{}.cooldown", self.name)
     }
 
+    /// `own` is the end of the caller's own mark.
     async fn mark(&self, own: Option<&str>) -> Result<Mark, Error> {
         let key = self.mark_key();
         let entry = self.store.get(&key).await.map_err(|error| {

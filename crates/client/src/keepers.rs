@@ -10,11 +10,14 @@ use tokio::runtime::{Handle, Id};
 use tokio::sync::{Semaphore, mpsc, watch};
 
 use crate::schedule::Certainty;
-use crate::tie::TIES_MAX;
 
 /// How many locks are taken, or released, at a time. Thousands at once would each open a
 /// connection, and the handshakes would keep the renewals waiting.
 pub(crate) const AT_ONCE: usize = 64;
+/// How many leases a client ties at a time. Each needs an open file.
+const TIES_MAX: usize = 128;
+/// Each tie has a handshake of its own, so few begin at a time.
+const TYING_MAX: usize = 4;
 
 /// Clones of a client share them while they have the same credentials.
 #[derive(Debug)]
@@ -24,6 +27,7 @@ pub(crate) struct Keepers {
     pub(crate) takes: Semaphore,
     pub(crate) releases: Semaphore,
     pub(crate) ties: Semaphore,
+    pub(crate) tying: Semaphore,
 }
 
 impl Default for Keepers {
@@ -33,6 +37,7 @@ impl Default for Keepers {
             takes: Semaphore::new(AT_ONCE),
             releases: Semaphore::new(AT_ONCE),
             ties: Semaphore::new(TIES_MAX),
+            tying: Semaphore::new(TYING_MAX),
         }
     }
 }

@@ -41,7 +41,7 @@ pub struct LockOptions {
     pub(crate) wait: Option<Duration>,
     pub(crate) who: Vec<u8>,
     slots: u32,
-    is_work: bool,
+    pub(crate) is_work: bool,
 }
 
 impl Default for LockOptions {
@@ -89,16 +89,6 @@ impl LockOptions {
     pub fn slots(mut self, slots: u32) -> Self {
         self.slots = slots;
         self
-    }
-
-    /// The options of `lead` and `once`.
-    pub(crate) fn for_work(&self) -> Self {
-        let mut options = self.clone();
-        if options.who.is_empty() {
-            options.who = crate::work::who().into();
-        }
-        options.is_work = true;
-        options
     }
 }
 

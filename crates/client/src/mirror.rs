@@ -8,11 +8,13 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
 
 use crate::client::Client;
 use crate::clock;
 use crate::error::Error;
 use crate::instance::Instance;
+use crate::problem::Code;
 use crate::retry::{self, Backoff};
 use crate::services::ServiceQuery;
 use crate::services_follow::WAIT;
@@ -79,7 +81,8 @@ impl<T: Clone> Mirror<T> {
         copy
     }
 
-    /// How old the copy may be. While nodes answer, this stays below some seconds.
+    /// How old the copy may be. While nodes answer, this is about 5 s at most, plus 1 s for each
+    /// 1,000 entries. For a service, it is up to 15 s.
     pub fn age(&self) -> Duration {
         clock::now().saturating_sub(self.state.borrow().current_at)
     }
@@ -129,7 +132,16 @@ impl Client {
         let (client, name) = (self.clone(), name.to_owned());
         let mut wanted = ServiceQuery::healthy(&name);
         wanted.tag = tag.map(String::from);
-        let first = self.services(&wanted).await?;
+        let began = Instant::now();
+        let first = loop {
+            match self.services(&wanted).await {
+                // A service often starts together with its node, which first looks for its peers.
+                Err(error) if error.is(Code::NotReady) && began.elapsed() < self.timeout => {
+                    sleep(retry::wait(1)).await;
+                }
+                first => break first?,
+            }
+        };
         let (wait, time) = self.round(WAIT, self.timeout);
         wanted.after = Some((first.index, wait));
         let follow = async move |state: watch::Sender<State<Arc<[Instance]>>>, _| {

@@ -86,7 +86,11 @@ impl Snapshot {
     /// Whether this is at least as new as the store was when it gave this answer.
     fn catch_up(&mut self, store: &KeyCount) -> bool {
         let newest = || self.entries().map(|it| it.revision).max().unwrap_or(0);
-        if self.entries.len() as u64 == store.count && Some(newest()) == store.newest_revision {
+        // The first two conditions cost nothing.
+        if store.newest_revision <= Some(self.revision)
+            && self.entries.len() as u64 == store.count
+            && Some(newest()) == store.newest_revision
+        {
             self.revision = self.revision.max(store.revision.unwrap_or(0));
         }
         store.revision.is_some_and(|it| self.revision >= it)
@@ -213,13 +217,17 @@ impl Task {
                     }
                     Err(error) => result = Err(error),
                 },
-                (asked, answer) = &mut check => {
+                (asked, before, answer) = &mut check => {
                     let entries = self.state.borrow().copy.entries.len() as u32;
                     check = Box::pin(self.check(CHECK_EVERY + CHECK_PER_ENTRY * entries));
                     match answer {
+                        // This is a new cluster, which the watch has not noticed yet.
+                        Ok(store) if store.revision < Some(before) => {}
                         Ok(store) => open = Some((asked, store)),
-                        // An older node cannot tell.
-                        Err(error) if error.is(Code::BadParameter) => {}
+                        // An older node cannot tell, but it answers.
+                        Err(error) if error.is(Code::BadParameter) => {
+                            self.state.send_modify(|it| it.error = None);
+                        }
                         Err(error) => result = Err(error),
                     }
                 }
@@ -244,12 +252,13 @@ impl Task {
         self.state.borrow().copy.revision
     }
 
-    async fn check(&self, after: Duration) -> (Duration, Result<KeyCount, Error>) {
+    /// Also returns the time and the copy's revision when it asked.
+    async fn check(&self, after: Duration) -> (Duration, u64, Result<KeyCount, Error>) {
         let _ = timeout(after, self.doubt.notified()).await;
         let parameters = [("prefix", Some(&*self.prefix)), ("newest", Some("true"))];
         let call = Call::get(query("/v1/consistent:count", &parameters));
         let (asked, time) = (clock::now(), self.client.consistent_timeout());
-        (asked, self.client.json(call, time).await)
+        (asked, self.revision(), self.client.json(call, time).await)
     }
 }
 

@@ -31,8 +31,6 @@ pub const ARM: u8 = b'+';
 const GOODBYE: &[u8] = b"-";
 /// The source of a tie on loopback. A tunnel has 127.0.0.1 at both ends, so a node refuses that.
 pub const SOURCE: Ipv4Addr = Ipv4Addr::new(127, 100, 117, 105);
-/// How many leases a client ties at a time. Each needs an open file.
-pub(crate) const TIES_MAX: usize = 128;
 /// How long the caller waits for the first attempt.
 const FIRST_MAX: Duration = Duration::from_secs(1);
 /// The pause after a refusal that will last, unless the client turns to another node.
@@ -79,8 +77,11 @@ async fn keep(client: Client, lease: String, tell: watch::Sender<Option<bool>>) 
     let _place = places.acquire().await;
     let (mut failures, mut is_reported) = (0, client.ties.is_none());
     loop {
+        let turn = client.keepers.tying.acquire().await;
         let address = client.address();
-        let error = match within(client.timeout, address, open(&client, &lease, address)).await {
+        let opened = within(client.timeout, address, open(&client, &lease, address)).await;
+        drop(turn);
+        let error = match opened {
             Ok(mut armed) => {
                 tell.send_replace(Some(true));
                 let _ = armed.0.read_u8().await;
@@ -122,6 +123,7 @@ async fn open(client: &Client, lease: &str, address: &str) -> Result<Armed, Erro
     {
         reach.source = Some(SOURCE.into());
     }
+    reach.has_own_port = true;
     let stream = reach.connect(address).await;
     let stream = stream.map_err(|it| no_answer(address, &*it, false))?;
     let from = socket_of(&stream).local_addr().map_err(|it| broken(&it))?;

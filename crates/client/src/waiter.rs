@@ -98,6 +98,7 @@ impl Waiter<'_> {
         }
         // The first request does not wait. So it soon ends its turn, and names a blocking key.
         let mut turn = Some(self.client.keepers.takes.acquire().await);
+        let (mut has_held, mut is_out) = (false, false);
         loop {
             let round_max = turn.as_ref().map_or(ROUND, |_| Duration::ZERO);
             let mut answer = self.ask(round_max).await;
@@ -113,19 +114,28 @@ impl Waiter<'_> {
                 // If the lease is not fresh, an answer was slow, or this process was paused. The
                 // lock may be lost again, so the client asks once more.
                 Ok(held) => {
+                    has_held = true;
                     if let Some(lease) = self.lease.take_if(|it| it.is_fresh()) {
                         lease.hold(&held.key, held.token);
                         return Ok((held, lease));
                     }
                 }
+                // The run within the cooldown was this client's own, and nobody has done its work.
+                Err(error) if has_held && error.is(Code::JobSkipped) => {
+                    let detail = "the lock of the job was lost before its work began";
+                    return Err(Error::of(Code::LockLost, detail));
+                }
                 Err(error) if is_late => return Err(error),
                 Err(Error::Problem(held)) if held.is(Code::LockHeld) => {
                     self.report(&held.ids, &held.detail);
-                    self.last_error = Some(Error::Problem(held));
+                    (self.last_error, is_out) = (Some(Error::Problem(held)), false);
                     continue;
                 }
                 Err(error) if error.may_pass() => {
                     tracing::debug!(event = "wait_repeated", %error);
+                    if self.request.is_work && !std::mem::replace(&mut is_out, true) {
+                        tracing::warn!(event = "campaign_failed", path = self.request.path, %error);
+                    }
                     self.last_error = Some(error);
                 }
                 // Nobody has sent this client away. It was cut off or paused, so it queues again.

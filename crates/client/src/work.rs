@@ -72,6 +72,7 @@ impl Client {
                 Ok(Ok(lock)) => {
                     outages = 0;
                     let (leader, began) = (Arc::new(Leadership(lock)), Instant::now());
+                    let _stop = StopAtLast(&leader);
                     let stopped = async { drop(stop.as_mut().await) };
                     let (result, is_stopped) = run(&leader, work(leader.clone()), stopped).await;
                     let warn = |error| tracing::warn!(event = "work_failed", name, %error);
@@ -91,7 +92,7 @@ impl Client {
                     pause_after(failures)
                 }
                 Ok(Err(())) => return Ok(()),
-                Err(error) if error.may_pass() || error.is(Code::UnknownLease) => {
+                Err(error) if is_outage(&error) => {
                     outages += 1;
                     if outages == 1 {
                         tracing::warn!(event = "campaign_failed", name, %error);
@@ -126,17 +127,10 @@ impl Client {
         E: From<Error>,
     {
         let (options, cooldown, host) = (options.for_work(), milliseconds(cooldown), host());
-        let path = |verb| {
-            let path = format!("/v1/jobs/{}/{verb}", percent_encode(name));
-            query(
-                &path,
-                &[("cooldown", Some(&cooldown)), ("host", Some(&host))],
-            )
-        };
-        let lock = match self
-            .take(&path("begin"), &options.who, &options, pending::<()>())
-            .await
-        {
+        let job = [("cooldown", Some(&*cooldown)), ("host", Some(&*host))];
+        let begin = query(&format!("/v1/jobs/{}/begin", percent_encode(name)), &job);
+        let taking = self.take(&begin, &options.who, &options, pending::<()>());
+        let lock = match taking.await {
             Ok(Ok(lock)) => Arc::new(lock),
             Ok(Err(())) => return Ok(false),
             Err(error) if error.is(Code::JobSkipped) => return Ok(false),
@@ -146,6 +140,7 @@ impl Client {
             }
             Err(error) => return Err(error.into()),
         };
+        let _stop = StopAtLast(&lock);
         let (began, mut running) = (Instant::now(), pin!(async { work(lock.clone()).await }));
         let caught = poll_fn(|context| {
             let polled = catch_unwind(AssertUnwindSafe(|| running.as_mut().poll(context)));
@@ -157,10 +152,8 @@ impl Client {
         if !is_lost {
             let (token, took) = (lock.token(), milliseconds(began.elapsed()));
             let code = u8::from(!matches!(result, Ok(Ok(()))));
-            let end = format!(
-                "{}&token={token}&exit_code={code}&duration={took}",
-                path("end")
-            );
+            let end = query(&format!("/v1/jobs/{}/end", percent_encode(name)), &job);
+            let end = format!("{end}&token={token}&exit_code={code}&duration={took}");
             if let Err(error) = self.record(end).await {
                 tracing::warn!(event = "run_not_recorded", name, %error);
             }
@@ -191,6 +184,26 @@ impl Client {
     }
 }
 
+impl LockOptions {
+    fn for_work(&self) -> Self {
+        let mut options = self.clone();
+        if options.who.is_empty() {
+            options.who = who().into();
+        }
+        options.is_work = true;
+        options
+    }
+}
+
+/// If `lead` or `once` is dropped, a task that the work has spawned can still have the lock.
+struct StopAtLast<'a>(&'a Lock);
+
+impl Drop for StopAtLast<'_> {
+    fn drop(&mut self) {
+        self.0.kept.ask_to_stop();
+    }
+}
+
 /// Runs `work` until it returns. Also returns whether `stop` has completed.
 async fn run<T>(
     lock: &Lock,
@@ -216,11 +229,17 @@ async fn run<T>(
         pending().await
     };
     let result = tokio::select! {
+        // Busy work uses up the task's budget, and nothing after it would make progress.
         biased;
-        result = work => result,
         never = beside => never,
+        result = work => result,
     };
     (result, is_stopped)
+}
+
+/// While its node is down, a proxy answers in words of its own.
+fn is_outage(error: &Error) -> bool {
+    error.may_pass() || error.is(Code::UnknownLease) || matches!(error, Error::NotUnderstood { .. })
 }
 
 /// Half of it is random, so that replicas with the same fault do not keep step.

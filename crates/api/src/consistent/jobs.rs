@@ -170,6 +170,8 @@ fn host(app: &App, given: Option<String>) -> Result<String, Refusal> {
 
 #[doc(hidden)]
 impl Store for App {
+    const IS_REPEATED: bool = true;
+
     async fn get(&self, key: &str) -> Result<Option<ConsistentEntry>, Error> {
         Ok(self.service().get(key).await.map_err(unread)?.map(entry))
     }

@@ -7,6 +7,7 @@ mod callers;
 mod certificates;
 mod consistent;
 mod etcd;
+mod functions;
 mod http2;
 mod keys;
 mod large;

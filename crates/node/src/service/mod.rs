@@ -41,6 +41,7 @@ pub mod roster;
 mod route;
 mod share;
 mod state;
+mod tie_list;
 mod ties;
 #[doc(hidden)]
 pub mod top;

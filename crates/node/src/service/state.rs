@@ -16,7 +16,7 @@ use super::lock::order::Orders;
 use super::rights::passwords::Passwords;
 use super::rights::rules::Rules;
 use super::roster::spread::Spread;
-use super::ties::Ties;
+use super::tie_list::TieList;
 use super::top::Latest;
 use super::watch::feed::Feeds;
 use super::watch::sources::Sources;
@@ -44,7 +44,7 @@ pub(crate) struct State {
     pub(super) rules: Rules,
     pub(super) spread: Spread,
     pub(super) passwords: Passwords,
-    pub(super) ties: Ties,
+    pub(super) ties: TieList,
     pub(super) top: Latest,
     /// What the writes in progress add to the store.
     pub(super) pending_bytes: Arc<Mutex<Shares>>,
@@ -77,7 +77,7 @@ impl State {
             rules: Rules::default(),
             spread: Spread::default(),
             passwords: Passwords::new(),
-            ties: Ties::default(),
+            ties: TieList::default(),
             top: Latest::default(),
             pending_bytes: Arc::default(),
             closing: watch::Sender::default(),

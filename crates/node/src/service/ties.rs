@@ -3,12 +3,9 @@
 //! The node that watches a holder keeps one call open at the leader, and repeats it at the next
 //! one. Nothing is stored, and nothing but the list depends on it.
 
-use std::collections::HashMap;
 use std::convert::Infallible;
-use std::sync::Mutex;
 use std::time::Duration;
 
-use dui_core::mutex::lock;
 use dui_kv::{Change, LeaseIds};
 use prost::Message;
 use tokio::time::sleep;
@@ -21,10 +18,6 @@ use super::route::{Call, Effect, Needs, Plan};
 use crate::consistent::Place;
 
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-
-/// The number of open calls for each lease.
-#[derive(Default)]
-pub(super) struct Ties(Mutex<HashMap<i64, usize>>);
 
 #[derive(Clone, Message)]
 pub(super) struct Tied {
@@ -72,7 +65,7 @@ impl Call for Tied {
             let renewal = Change::KeepAlive(LeaseIds { ids });
             service.permit(&store, |rights| store.permits(rights, &renewal))?;
         }
-        let _listed = Listed::new(&service.state().ties, self.id);
+        let _listed = service.state().ties.list(self.id);
         service.consistent.other_leader(Some(Place::Here)).await;
         Err(Error::NotLeader)
     }
@@ -91,26 +84,7 @@ impl Call for AllTied {
 
     async fn run(self, service: &Service) -> Result<LeaseList, Error> {
         let mut list = AllLeases {}.run(service).await?;
-        let ties = lock(&service.state().ties.0);
-        list.leases.retain(|it| ties.contains_key(&it.id));
+        list.leases.retain(|it| service.state().ties.has(it.id));
         Ok(list)
-    }
-}
-
-struct Listed<'a>(&'a Ties, i64);
-
-impl<'a> Listed<'a> {
-    fn new(ties: &'a Ties, id: i64) -> Self {
-        *lock(&ties.0).entry(id).or_default() += 1;
-        Self(ties, id)
-    }
-}
-
-impl Drop for Listed<'_> {
-    fn drop(&mut self) {
-        let mut ties = lock(&self.0.0);
-        if let Some(others @ 1..) = ties.remove(&self.1).map(|calls| calls - 1) {
-            ties.insert(self.1, others);
-        }
     }
 }

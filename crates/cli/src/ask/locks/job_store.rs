@@ -10,6 +10,8 @@ use dui_client::{
 pub(super) struct JobStore<'a>(pub(super) &'a Client);
 
 impl Store for JobStore<'_> {
+    const IS_REPEATED: bool = false;
+
     async fn get(&self, key: &str) -> Result<Option<ConsistentEntry>, Error> {
         self.0.get_consistent(key, &ReadOptions::default()).await
     }

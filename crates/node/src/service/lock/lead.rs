@@ -49,6 +49,7 @@ impl Service {
             match elected {
                 Ok(lock) => {
                     let (lock, began) = (Arc::new(lock), Instant::now());
+                    let _stop = StopAtLast(&lock);
                     let (result, is_stopped) = run(&lock, work(lock.clone()), &mut stop).await;
                     let error = result.err().filter(|_| !lock.lease.is_ending());
                     if error.is_none() || began.elapsed() > STEADY {
@@ -64,7 +65,7 @@ impl Service {
                     }
                     is_reported = false;
                 }
-                Err(error) if error.may_pass() || error == Error::LockLost => {
+                Err(error) if is_outage(&error) => {
                     if !std::mem::replace(&mut is_reported, true) {
                         tracing::warn!(target: "dui", event = "campaign_failed", name, %error);
                     }
@@ -75,6 +76,20 @@ impl Service {
                 return Ok(());
             }
         }
+    }
+}
+
+/// After a slow grant, the lease can be gone before its first use.
+fn is_outage(error: &Error) -> bool {
+    error.may_pass() || [Error::LockLost, dui_kv::Error::LeaseNotFound.into()].contains(error)
+}
+
+/// If `lead` is dropped, a task that the work has spawned can still have the lock.
+struct StopAtLast<'a>(&'a Lock);
+
+impl Drop for StopAtLast<'_> {
+    fn drop(&mut self) {
+        self.0.lease.ask_to_stop();
     }
 }
 
@@ -101,9 +116,10 @@ async fn run<T>(lock: &Lock, work: impl Future<Output = T>, stop: impl Future) -
         pending().await
     };
     let result = tokio::select! {
+        // Busy work uses up the task's budget, and nothing after it would make progress.
         biased;
-        result = work => result,
         never = beside => never,
+        result = work => result,
     };
     (result, is_stopped)
 }
