@@ -195,7 +195,7 @@ python: binary
 	"$$bin/ruff" format --quiet --no-cache --check .; \
 	rm -rf "$$env/dist"; "$$bin/python" -m build --quiet --no-isolation --outdir "$$env/dist"; \
 	"$$bin/pip" install --quiet --disable-pip-version-check --no-deps --force-reinstall "$$env"/dist/*.whl; \
-	"$$bin/mypy" --cache-dir "$$env/mypy" src examples; "$$bin/pytest" --quiet
+	"$$bin/mypy" --cache-dir "$$env/mypy" src examples tests/typed.py; "$$bin/pytest" --quiet
 
 # Every command of the README and the pages in docs.
 pages: binary

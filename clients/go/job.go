@@ -58,6 +58,9 @@ func (c *Client) Once(ctx context.Context, name string, cooldown time.Duration, 
 	defer func() {
 		if why := lock.kept.whyEnding(); why != nil {
 			detail := fmt.Sprintf("the lock of %s ended before the work had returned: %v", w.title, why)
+			if err != nil {
+				detail += fmt.Sprintf("; the work has said: %v", err)
+			}
 			err = &Problem{Status: http.StatusPreconditionFailed, Code: CodeLockLost, Detail: detail}
 			return
 		}

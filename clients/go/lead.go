@@ -55,7 +55,8 @@ func (c *Client) Lead(ctx context.Context, name string, work func(context.Contex
 	for failures := 0; open.Err() == nil; {
 		lock, err := w.take(open)
 		if err != nil {
-			if open.Err() == nil && !isGone(err) && !MayPass(err) {
+			// While its node is down, a proxy answers in words of its own.
+			if open.Err() == nil && !isGone(err) && !MayPass(err) && kindOf(err) != NotUnderstood {
 				return err
 			}
 			w.pause(open, 2, err)

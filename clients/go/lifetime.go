@@ -18,8 +18,8 @@ type lifetime struct {
 	// A request needs a connection, and a node limits those of one client. So grants and first
 	// requests for locks take turns. Revocations have their own turns, and wait behind no grant.
 	takes, revocations turns
-	// Each tied lease has one of these.
-	ties           turns
+	// Each tied lease has one of the first, and each attempt at a tie has one of the second.
+	ties, tying    turns
 	stopHandshakes context.CancelFunc
 
 	// It also guards the keepers and their leases.
@@ -37,7 +37,8 @@ func (c *Client) connect(config *tls.Config) {
 	open, stop := context.WithCancel(context.Background())
 	c.http, c.renewing = newHTTP(open, config), newHTTP(open, config)
 	c.life = &lifetime{
-		takes: make(turns, turnsMax), revocations: make(turns, turnsMax), ties: make(turns, tiesMax),
+		takes: make(turns, turnsMax), revocations: make(turns, turnsMax),
+		ties: make(turns, tiesMax), tying: make(turns, tyingMax),
 		stopHandshakes: stop, calls: map[context.Context]context.CancelFunc{}, keepers: map[credentials]*keeper{},
 	}
 	c.life.revoked = sync.NewCond(&c.life.mutex)

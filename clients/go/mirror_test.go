@@ -180,7 +180,6 @@ func TestAServiceMirrorPicksHealthyInstancesByWeight(t *testing.T) {
 	_, client := startLed(t, "ann")
 	defer client.Close()
 	ctx := soon(t)
-	awaitInstances(t, client, ServiceQuery{}, 0, Passing)
 	_, err := client.MirrorService(ctx, "", "")
 	webs, sizes := must(client.MirrorService(ctx, "web", "blue")), make(chan int, 10)
 	prints(t, "bad_service <nil>", CodeOf(err), webs.Pick())

@@ -23,6 +23,7 @@ type mirroring struct {
 	stop context.CancelFunc
 	// It gets the result of the first load.
 	loaded chan error
+	began  instant
 
 	// It also guards the copy.
 	mutex    sync.Mutex
@@ -37,7 +38,7 @@ type mirroring struct {
 
 // begin repeats step in the background, and waits until it has called setLoaded.
 func (m *mirroring) begin(ctx context.Context, c *Client, title string, step func(*follower)) error {
-	m.client, m.title, m.loaded = c, title, make(chan error, 1)
+	m.client, m.title, m.loaded, m.began = c, title, make(chan error, 1), clock()
 	m.ctx, m.stop = c.life.bind(context.Background())
 	f := &follower{client: c, title: title, ctx: m.ctx, stop: m.stop, note: func(err error) { m.note(&m.followErr, err) }}
 	go f.repeat(func() { step(f) })
@@ -97,6 +98,8 @@ func (m *mirroring) note(present *error, err error) {
 	m.mutex.Unlock()
 	switch {
 	case err == nil:
+	case !isLoaded && CodeOf(err) == CodeNotReady && clock().sub(m.began) < m.client.timeout:
+		// A service often starts together with its node, which first looks for its peers.
 	case !isLoaded:
 		m.stop()
 		m.loaded <- err

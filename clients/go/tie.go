@@ -16,6 +16,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -23,6 +24,8 @@ import (
 const (
 	// Each tie needs a file descriptor.
 	tiesMax = 128
+	// Each tie has a handshake of its own, so few begin at a time.
+	tyingMax = 4
 	// The caller waits this long for the first attempt.
 	tieSettleMax = time.Second
 	// A node sends nothing on a tie, so only TCP's probes show that it has vanished.
@@ -159,6 +162,11 @@ func (t *tier) report(err error) {
 // attempt ties the lease, and returns nil when that tie has ended.
 func (t *tier) attempt(ctx context.Context, address, token string) error {
 	c := t.lease.client
+	if !c.life.tying.take(ctx) {
+		return ctx.Err()
+	}
+	var turn sync.Once
+	defer turn.Do(c.life.tying.giveBack)
 	socket, err := dialTie(ctx, address, c.timeout)
 	if err != nil {
 		return failure(err, address, c.timeout)
@@ -172,6 +180,7 @@ func (t *tier) attempt(ctx context.Context, address, token string) error {
 	}()
 	late := time.AfterFunc(c.timeout+margin, cancel)
 	err = c.upgrade(socket.tcp, address, token, t.lease.ID)
+	turn.Do(c.life.tying.giveBack)
 	if !late.Stop() {
 		return failure(context.DeadlineExceeded, address, c.timeout+margin)
 	}
@@ -236,7 +245,8 @@ func dialTie(ctx context.Context, address string, timeout time.Duration) (*tieSo
 	if strings.EqualFold(host, "localhost") {
 		host = "127.0.0.1"
 	}
-	dialer := net.Dialer{Timeout: timeout, KeepAlive: tieKeepAlive}
+	// Without a bind, a proxy on this host could get the same source port.
+	dialer := net.Dialer{Timeout: timeout, KeepAlive: tieKeepAlive, LocalAddr: &net.TCPAddr{}}
 	if net.ParseIP(host).To4().IsLoopback() {
 		dialer.LocalAddr = &net.TCPAddr{IP: tieLoopbackSource}
 	}

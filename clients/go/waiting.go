@@ -39,6 +39,8 @@ type waiter struct {
 	// Whether it outlasts an outage even before its first grant. The caller gets no error then, so
 	// the waiter warns, once for each outage.
 	outlasts, hasWarned bool
+	// Whether a node has ever said that it has the lock.
+	hasHeld bool
 	// The blocking keys that it has reported.
 	reported map[string]bool
 }
@@ -124,6 +126,11 @@ func (w *waiter) queue(ctx context.Context, lease *kept) (*Lock, error) {
 	failures := 0
 	for isFirst := true; ; isFirst = false {
 		held, err := w.ask(ctx, lease, isFirst)
+		if w.hasHeld = w.hasHeld || err == nil; w.hasHeld && CodeOf(err) == CodeJobSkipped {
+			// The run within the cooldown was this client's own.
+			detail := fmt.Sprintf("the lock of %s was lost before its work began", w.title)
+			return nil, &Problem{Status: http.StatusPreconditionFailed, Code: CodeLockLost, Detail: detail}
+		}
 		if err == nil && lease.certain() <= lease.TTL/believedShare {
 			// The answer may be old, if this process was paused before it read it.
 			if err = lease.confirm(ctx); err == nil && !w.isTry && lease.certain() <= lease.TTL/believedShare {

@@ -99,8 +99,10 @@ func TestLeadOutlastsAnOutageButNotARefusal(t *testing.T) {
 	nodes, _ := startLed(t, "ann")
 	var requests atomic.Int64
 	client, warned := warnings(clientAt(t, front(t, nodes[0], func(w http.ResponseWriter, r *http.Request, node http.Handler) {
-		if requests.Add(1) <= 3 {
+		if count := requests.Add(1); count <= 3 {
 			refuse(w, 503, CodeNoLeader)
+		} else if count == 4 {
+			http.Error(w, "a proxy", http.StatusBadGateway)
 		} else {
 			node.ServeHTTP(w, r)
 		}

@@ -90,7 +90,7 @@ def test_deaf_work_is_reported_and_fenced(either: Either, dui_node: Any, dui_cli
 
 
 def test_lead_outlasts_an_outage_with_one_warning_and_raises_a_refusal(either: Either, caplog: Any) -> None:
-    answers = [problem(503, "no_leader")] * 3 + [problem(403, "role_too_low")]
+    answers = [problem(503, "no_leader"), (502, "a proxy")] * 2 + [problem(403, "role_too_low")]
     with Impostor(respond=lambda *_: answers.pop(0)) as node:
         client = either.connect(node.address)
         assert code_of(lambda: either.wait(client.lead("a", print))) == "role_too_low"
@@ -162,6 +162,13 @@ def test_a_failed_job_is_recorded_and_a_lost_one_is_not(either: Either, dui_node
 
     assert code_of(lambda: either.wait(client.once("b", 3600, loses))) == "lock_lost"
     assert runs(dui_client, "b") == [("running", None)]
+
+    with pytest.raises(TypeError, match="one argument"):
+        either.wait(client.once("c", 3600, lambda: None))
+    stop = threading.Event()
+    with pytest.raises(dui.Closed, match="before its end"):
+        either.wait(client.once("c", 3600, lambda lock: (stop.set(), until_ending(lock)), stop=stop))
+    assert runs(dui_client, "c") == [("exited", 1)]
 
 
 def test_once_asks_for_an_upgrade_of_an_older_node(either: Either) -> None:

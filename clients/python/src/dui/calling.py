@@ -28,6 +28,13 @@ def check_function(runtime: Runtime, function: object) -> None:
         raise TypeError(f"{function!r} is not a function: give the function itself, and not its result")
     if isinstance(runtime, Blocking) and inspect.iscoroutinefunction(function):
         raise TypeError(NEEDS_ASYNCIO.format(function))
+    try:
+        inspect.signature(function).bind(None)
+    except ValueError:
+        # Some built-in functions have no signature.
+        pass
+    except TypeError as error:
+        raise TypeError(f"{function!r} must take one argument: {error}") from None
 
 
 async def call(runtime: Runtime, function: Callable[[T], object], value: T, *, may_abandon: bool = False) -> None:
@@ -89,12 +96,12 @@ async def in_thread(runtime: Runtime, function: Callable[[], object], may_abando
     threading.Thread(target=contextvars.copy_context().run, args=(run,), name="dui", daemon=True).start()
     while may_abandon and not done.is_set:
         await runtime.wait([done], math.inf)
-    if cancelled := await outlast(runtime, done, lambda: None):
-        for result in results:
-            discard(result)
-        raise cancelled
+    cancelled = await outlast(runtime, done, lambda: None)
     if errors:
         raise errors[0]
+    if cancelled:
+        discard(results[0])
+        raise cancelled
     return results[0]
 
 

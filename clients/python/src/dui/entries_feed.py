@@ -133,7 +133,9 @@ class EntriesFeed(Feed[Snapshot]):
             return
         (counted, asked), state = self._probe, self.state
         if state.revision < counted.revision:
-            if len(state) != counted.count or state._newest_revision() != counted.newest_revision:
+            # The last condition looks at each entry.
+            is_behind = state.revision < counted.newest_revision or len(state) != counted.count
+            if is_behind or state._newest_revision() != counted.newest_revision:
                 return
             self._publish(state._after({}, counted.revision), False)
         self._probe, self.current_at = None, asked

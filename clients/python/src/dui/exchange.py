@@ -92,16 +92,16 @@ class Exchange:
         scope = call.scope or pool.process.scope()
         try:
             if not call.waits:
-                await pool.admit(ticket, scope, call.timeout, call.until)
+                await pool.turns.admit(ticket, scope, call.timeout, call.until)
             if call.has_id:
                 request_id = self._request_ids.take()
                 call = replace(call, headers={**call.headers, REQUEST_ID: str(request_id)})
             answer = await self._try_nodes(call, scope, receive)
             if not call.waits:
-                pool.answered = now()
+                pool.turns.answered = now()
             return answer
         finally:
-            pool.leave(ticket)
+            pool.turns.leave(ticket)
             if request_id and not pool.process.is_inherited:
                 self._request_ids.give_back(request_id)
 

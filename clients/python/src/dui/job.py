@@ -58,8 +58,8 @@ class Job:
         if is_lost and (failure is None or isinstance(failure, Exception)):
             detail = f"{self._what} has run, but its lock was ending or lost before the work returned"
             raise Problem("about:blank", "Lock lost", 412, detail, "lock_lost") from failure
-        if failure is not None:
-            raise failure
+        if has_failed:
+            raise failure or Closed(f"{self._what} was stopped before its end")
         return True
 
     async def _begin(self, ttl: float, wait: float | None) -> Lock | None:
@@ -69,6 +69,7 @@ class Job:
         except Closed:
             if not self._stop.is_asked:
                 raise
+            raise Closed(f"{self._what} was stopped before its work began") from None
         except Problem as problem:
             if problem.code == "unknown_path":
                 problem.detail = f"the node at {self._keeper.exchange.nodes.current} is too old for `once`: upgrade it"

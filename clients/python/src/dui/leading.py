@@ -7,7 +7,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from .asking import Asking
-from .errors import Closed, Error
+from .errors import Closed, Error, NotUnderstood
 from .keeper import Keeper
 from .lease import is_unknown
 from .lock import Leadership
@@ -52,7 +52,8 @@ class Leading:
             try:
                 return Leadership(self._api, *await waiter.take(self._path, self._value))
             except Error as error:
-                if not (error.may_pass or is_unknown(error)):
+                # While its node is down, a proxy answers in words of its own.
+                if not (error.may_pass or is_unknown(error) or isinstance(error, NotUnderstood)):
                     raise
                 self._note(error)
             errors += 1
@@ -65,6 +66,9 @@ class Leading:
             if not self._stop.is_asked:
                 await run(work, leadership, self._stop)
         except Exception as error:
+            if self._keeper.process.is_inherited:
+                # The work has forked, and this is the child's own error.
+                raise
             if self._stop.is_asked or leadership.is_ending:
                 LOG.debug("the work under %s has stopped with an error: %r", self._what, error)
             else:

@@ -137,8 +137,8 @@ class Locking(Asking):
 
         Returns whether it ran. The run is recorded as one of `dui lock --cooldown`. An exception of
         the work makes it a failed run, and is raised again. `stop` and a cancellation make it a failed
-        run, too. If the lock was ending when the work returned, the error is a `Problem` with the code
-        `lock_lost`. See `lead` for the work and `stop`, and `lock` for `ttl` and `wait`.
+        run, too, and `stop` raises `Closed`. If the lock was ending when the work returned, the error is a
+        `Problem` with the code `lock_lost`. See `lead` for the work and `stop`, and `lock` for `ttl` and `wait`.
         """
         check_function(self._runtime, work)
         if cooldown < 0:

@@ -6,11 +6,12 @@ No method's cost grows with the number of open requests.
 from __future__ import annotations
 
 import threading
-from collections import OrderedDict, deque
+from collections import deque
 
 from .connection import Connection
 from .process import Process, Scope
-from .signals import Signal, now
+from .signals import now
+from .turns import Turns
 
 # The most short requests at a time, and the most idle connections to one node.
 REQUESTS_MAX = 64
@@ -20,14 +21,11 @@ IDLE_S_MAX = 20.0
 class Pool:
     def __init__(self, process: Process) -> None:
         self.process = process
-        # When a node last carried out a short request.
-        self.answered = 0.0
+        self.turns = Turns(process, REQUESTS_MAX)
         # Reentrant, because a signal handler or the garbage collector can end a request.
         self._mutex = threading.RLock()
         # For each node: its idle connections with the times at which they expire, the oldest first.
         self._idle: dict[str, deque[tuple[float, Connection]]] = {}
-        self._admitted: set[Signal] = set()
-        self._queue: OrderedDict[Signal, None] = OrderedDict()
         process.ended.listen(self._expire)
 
     def take(self, address: str, scope: Scope, kind: type[Connection] | None = None) -> Connection:
@@ -54,33 +52,6 @@ class Pool:
         with self._mutex:
             self._idle.setdefault(connection.address, deque()).append((now() + IDLE_S_MAX, connection))
         self._expire()
-
-    async def admit(self, ticket: Signal, scope: Scope, patience: float, until: float) -> None:
-        """Waits until a short request may begin, at most until this time. Always call `leave` afterwards.
-
-        If no request succeeds for `patience` seconds, this one begins anyway. Otherwise an outage
-        would make it wait for the timeouts of all requests before it.
-        """
-        scope.check()
-        with self._mutex:
-            self._queue[ticket] = None
-            self._advance()
-        began = now()
-        while not ticket.is_set and now() < (limit := min(max(began, self.answered) + patience, until)):
-            await scope.wait(ticket, limit)
-
-    def leave(self, ticket: Signal) -> None:
-        if not self.process.is_inherited:
-            with self._mutex:
-                self._queue.pop(ticket, None)
-                self._admitted.discard(ticket)
-                self._advance()
-
-    def _advance(self) -> None:
-        while self._queue and len(self._admitted) < REQUESTS_MAX:
-            ticket, _ = self._queue.popitem(last=False)
-            self._admitted.add(ticket)
-            ticket.set()
 
     def _newest(self, address: str) -> Connection | None:
         with self._mutex:

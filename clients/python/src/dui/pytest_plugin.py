@@ -49,10 +49,7 @@ class Node:
 
 @pytest.fixture
 def dui_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
-    """A private, empty cluster of one manager on loopback, which is ready for a consistent write.
-
-    In its first second, it refuses lookups of services with `not_ready`. `mirror_service` waits for that.
-    """
+    """A private, empty cluster of one manager on loopback, which is ready for every request."""
     home = tmp_path_factory.mktemp("dui")
     log = home / "node.log"
     with log.open("wb") as output:
@@ -101,12 +98,13 @@ def dying_with_parent() -> Callable[[], object] | None:
 
 
 def wait_until_ready(process: subprocess.Popen[bytes], log: Path) -> str:
-    """Returns the address of the node once it leads."""
+    """Returns the address of the node once it leads, and answers lookups."""
     deadline = time.monotonic() + READY_S_MAX
     while process.poll() is None and time.monotonic() < deadline:
         if address := address_in(log):
             with suppress(Error), Client(address) as client:
                 client.leases()
+                client.services()
                 return address
         time.sleep(POLL_S)
     why = f"is not ready after {READY_S_MAX:g} s" if process.poll() is None else f"has ended with {process.returncode}"

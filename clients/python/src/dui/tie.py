@@ -13,6 +13,7 @@ import _socket
 import math
 import os
 import socket
+import struct
 import threading
 from collections.abc import Mapping
 from contextlib import suppress
@@ -29,9 +30,12 @@ from .paths import escape, with_query
 from .process import Scope
 from .reports import LOG
 from .signals import Signal, listening, now
+from .turns import Turns
 
 # Each tie needs a file descriptor, and a thread or a task.
 TIES_MAX = 128
+# Each tie has a handshake of its own, so few begin at a time.
+TYING_MAX = 4
 # A tunnel has 127.0.0.1 at both ends, so its port could be the same as ours. Nodes refuse that source.
 LOOPBACK_SOURCE = "127.100.117.105"
 UPGRADE = {"connection": "upgrade", "upgrade": "dui-tie"}
@@ -70,6 +74,10 @@ class Armed(_socket.socket):
         if self._pid == os.getpid():
             with self._mutex:
                 self.say_goodbye()
+                if not self._has_said_goodbye:
+                    # This makes the close a reset, which proves nothing either.
+                    with suppress(OSError):
+                        self.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
                 super().close()
 
     __del__ = close
@@ -106,8 +114,8 @@ class Tying(Connection):
         for name, value in KEEP_ALIVE.items():
             if hasattr(socket, name):
                 sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
-        if host.startswith("127."):
-            sock.bind((LOOPBACK_SOURCE, 0))
+        # Without a bind, a proxy on this host could get the same source port.
+        sock.bind((LOOPBACK_SOURCE if host.startswith("127.") else "", 0))
 
 
 class Ties:
@@ -118,6 +126,7 @@ class Ties:
         self._process = exchange.process
         self._limit = limit
         self._mutex = threading.RLock()
+        self._turns = Turns(self._process, TYING_MAX)
         self._placed: set[Kept] = set()
         # The leases that wait for a place, the oldest first.
         self._waiting: dict[Kept, None] = {}
@@ -190,7 +199,12 @@ class Ties:
     async def _open(self, lease: Kept, address: str, scope: Scope) -> Armed:
         path = f"/v1/leases/{escape(lease.id)}/tie"
         call = Call("POST", path, self._limit, True, headers=UPGRADE, connection=Tying)
-        body = await self._exchange.open(call, address, scope)
+        ticket = Signal()
+        try:
+            await self._turns.admit(ticket, scope, math.inf, math.inf)
+            body = await self._exchange.open(call, address, scope)
+        finally:
+            self._turns.leave(ticket)
         try:
             assert isinstance(body.connection, Tying), "the call has asked for it"
             with explained(body.connection, self._limit):
@@ -220,7 +234,7 @@ class Ties:
 
 
 def is_lasting(error: Error) -> bool:
-    """Whether the address is that of a proxy or of an older node."""
+    """Whether the address is that of a proxy or of an older node, or the client lacks the right."""
     if isinstance(error, Problem):
-        return error.code in ("not_direct", "unknown_path", "wrong_method")
+        return error.status == 403 or error.code in ("not_direct", "unknown_path", "wrong_method")
     return isinstance(error, NotUnderstood)

@@ -71,7 +71,7 @@ class Waiter:
         # A call that does not wait has the usual limits of its requests.
         self._until = self._deadline + ANSWER_LATE_S if self._waits else math.inf
         self._lease: Kept | None = None
-        self._is_queued = False
+        self._is_queued = self._has_held = False
         self._blockers: set[str] = set()
 
     async def keep(self) -> Kept:
@@ -126,6 +126,10 @@ class Waiter:
                         error.detail = error.detail.partition(": this client keeps its place")[0]
                         raise
                     continue
+                if isinstance(error, Problem) and error.code == "job_skipped" and self._has_held:
+                    # The run within the cooldown was this client's own.
+                    detail = f"the lock of {self._what} was lost before its work began"
+                    raise Problem("about:blank", "Lock lost", 412, detail, "lock_lost") from None
                 failures += 1
                 if not self._may_go_on(error, tries, failures):
                     raise
@@ -157,6 +161,7 @@ class Waiter:
             if not self._is_queued:
                 await self._renew_if_slow(lease, scope)
             held = await self._exchange.ask(self._call(lease, path, value, scope), lambda body: body.json(HeldLock))
+            self._has_held = True
             if lease.ends - now() > lease.ttl / 2:
                 scope.check()
                 return held

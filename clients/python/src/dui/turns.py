@@ -1,0 +1,48 @@
+"""Turns: lets only so many requests be under way at a time, in the order in which they came."""
+
+from __future__ import annotations
+
+import threading
+from collections import OrderedDict
+
+from .process import Process, Scope
+from .signals import Signal, now
+
+
+class Turns:
+    def __init__(self, process: Process, at_once: int) -> None:
+        self._process = process
+        self._at_once = at_once
+        # When a node last carried out such a request.
+        self.answered = 0.0
+        # Reentrant, because a signal handler or the garbage collector can end a request.
+        self._mutex = threading.RLock()
+        self._admitted: set[Signal] = set()
+        self._queue: OrderedDict[Signal, None] = OrderedDict()
+
+    async def admit(self, ticket: Signal, scope: Scope, patience: float, until: float) -> None:
+        """Waits until a request may begin, at most until this time. Always call `leave` afterwards.
+
+        If no request succeeds for `patience` seconds, this one begins anyway. Otherwise an outage
+        would make it wait for the timeouts of all requests before it.
+        """
+        scope.check()
+        with self._mutex:
+            self._queue[ticket] = None
+            self._advance()
+        began = now()
+        while not ticket.is_set and now() < (limit := min(max(began, self.answered) + patience, until)):
+            await scope.wait(ticket, limit)
+
+    def leave(self, ticket: Signal) -> None:
+        if not self._process.is_inherited:
+            with self._mutex:
+                self._queue.pop(ticket, None)
+                self._admitted.discard(ticket)
+                self._advance()
+
+    def _advance(self) -> None:
+        while self._queue and len(self._admitted) < self._at_once:
+            ticket, _ = self._queue.popitem(last=False)
+            self._admitted.add(ticket)
+            ticket.set()
