@@ -8,7 +8,7 @@ import re
 import unittest
 
 from tests.compat.releases import RELEASES
-from tests.docs.commands import PAGES, POINTERS, REPO, help_of
+from tests.docs.commands import PAGES, POINTERS, REPO, blocks, help_of
 from tests.harness import story
 
 # The pages that the messages, alerts, help texts and deploy files of a release name.
@@ -18,6 +18,9 @@ RELEASED = {REPO / f"docs/{name}.md" for name in (
     "api", "consul", "containers", "kubernetes", "locks", "production", "troubleshooting", "upgrade",
     "internals/protocol", "internals/tuning",
 )}
+TESTED = ("clients/go/examples/service/main.go", "clients/go/examples/service/main_test.go",
+          "clients/python/examples/service.py", "clients/python/tests/test_service.py",
+          "crates/api/tests/api/functions.rs")
 
 
 def setUpModule() -> None:
@@ -38,6 +41,21 @@ class Tables(story.Story):
             (REPO / page).write_text(wanted, encoding="utf-8")
         else:
             self.assertTrue(text == wanted, f"{page} is stale: DUI_BLESS=1 python3 -m tests.docs.manual")
+
+
+class Programs(unittest.TestCase):
+    def test_each_program_of_the_page_about_services_is_part_of_a_tested_one(self) -> None:
+        def flat(text: str) -> str:
+            return "\n".join(line.strip() for line in text.splitlines())
+
+        tested = [flat((REPO / path).read_text(encoding="utf-8")) for path in TESTED]
+        found = list(blocks(REPO / "docs/write-a-service.md"))
+        self.assertEqual({it.language for it in found}, {"go", "python", "rust"})
+        for block in found:
+            self.assertTrue(any(flat("\n".join(block.lines)) in it for it in tested), f"line {block.line} is stale")
+
+    def test_the_service_in_go_has_no_loop(self) -> None:
+        self.assertNotRegex((REPO / TESTED[0]).read_text(encoding="utf-8"), r"(?m)^\s*(for|goto)\b")
 
 
 class Releases(unittest.TestCase):

@@ -41,7 +41,7 @@ def of_http(lease):
         "POST /v1/batch": ("", {"operations": [put | {"key": f"batch/{number}"} for number in range(1_000)]}),
         "GET /v1/consistent": (f"{everything}&limit=1000", b""),
         "GET /v1/consistent:keys": (f"{everything}&limit=1000", b""),
-        "GET /v1/consistent:count": (everything, b""),
+        "GET /v1/consistent:count": (f"{everything}&newest=true", b""),
         "GET /v1/consistent:history": ("?prefix=batch/&at=1ms&limit=1000", b""),
         "GET /v1/consistent:versions": ("?key=batch/done&limit=100", b""),
         "PUT /v1/consistent": ("?key=batch/large", LARGE),
@@ -55,6 +55,8 @@ def of_http(lease):
         **{f"POST /v1/{path}": (f"?lease={lease}", PAYLOAD) for path in (
             "locks/{name}/acquire", "locks/{name}/release", "elections/{name}/campaign",
             "elections/{name}/proclaim", "elections/{name}/resign")},
+        "POST /v1/jobs/{name}/begin": (f"?lease={lease}&cooldown=0s", PAYLOAD),
+        "POST /v1/jobs/{name}/end": ("?token=2&cooldown=0s&exit_code=0&duration=1s", b""),
         "POST /v1/services": ("", instance),
         "POST /v1/services:hold": ("", instance),
         "POST /v1/events/{name}": ("", PAYLOAD),
@@ -107,6 +109,7 @@ def variable(route, lease, session):
     """The value for the variable part of a path. The name of a queue covers all keys of the token."""
     values = {
         "GET /v1/kv/": PREFIX, "DELETE /v1/kv/": PREFIX, "key}": "batch/large", "/leases/": lease, "member}": "m0",
+        "/jobs/": "batch%2Fjob",
         "/session/node/": "m0", "/session/": session, "/check/": "service:batch", "state}": "any",
         **dict.fromkeys(("/locks/", "/elections/", "/events/", "/queries/"), "batch%2Fk"),
     }
