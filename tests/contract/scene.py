@@ -298,7 +298,7 @@ class Part:
         return str(own[0])
 
     def tied_leases(self) -> list[str]:
-        return list(self.scene.ask("GET", "/v1/leases?tied=true")["leases"])
+        return list(self.scene.ask("GET", "/v1/leases:tied")["leases"])
 
     def asks(self, command: str, name: str, answers: str, *more: object) -> Event:
         """Sends a command, and returns the next event of one of these kinds."""

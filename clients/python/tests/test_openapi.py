@@ -26,13 +26,14 @@ LEFT_OUT = {
     "getMetrics": "it is for Prometheus",
     "listPrometheusTargets": "it is for Prometheus; `services` has the same instances",
     "getLock": "`locks` has the queue of each lock",
+    "listTiedLeases": "a holder asks its own lock",
     "releaseLock": "each lock has a lease of its own, which `release` revokes",
     "resignFromElection": "each candidate has a lease of its own, which `resign` revokes",
 }
 # A client calls these by itself, for the locks and leases that it keeps.
 OWN_CALLS = {"renewLeases", "watchLeases", "tieLease"}
 # The command needs these, so the Rust client has hidden methods for them.
-HIDDEN = {("Rust", "getLock")}
+HIDDEN = {("Rust", "getLock"), ("Rust", "listTiedLeases")}
 # A method has the name of its operation, with or without `get` or `list`, except for these.
 METHODS = {
     "beginJob": "once", "endJob": "once",

@@ -79,7 +79,7 @@ sys.stdin.read()
 
 
 def tied(address: str) -> list[str]:
-    return httpx.get(f"http://{address}/v1/leases?tied=true", trust_env=False).json()["leases"]
+    return httpx.get(f"http://{address}/v1/leases:tied", trust_env=False).json()["leases"]
 
 
 def kill_a_leader(client: dui.Client, kind: str, variables: dict[str, str]) -> None:

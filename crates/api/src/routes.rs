@@ -184,6 +184,7 @@ routes! {
         delete "/v1/leases/{id}" Write Urgent lease::revoke;
         post "/v1/leases/{id}/tie" Write Normal tie::tie;
         post "/v1/leases:renew" Write Renewal holdings::renew [|_| holdings::BODY_BYTES_MAX];
+        get "/v1/leases:tied" Read Normal lease::list_tied;
         post "/v1/leases:watch" Write Normal holdings::watch [|_| holdings::BODY_BYTES_MAX];
         get "/v1/locks" Read Normal locks::list;
         get "/v1/locks/{name}" Read Normal locks::look;
@@ -478,6 +479,7 @@ mod tests {
         ("put", "/v1/leases/{id}", Some("write")),
         ("post", "/v1/leases/{id}/tie", Some("write")),
         ("post", "/v1/leases:renew", Some("write")),
+        ("get", "/v1/leases:tied", Some("read")),
         ("post", "/v1/leases:watch", Some("write")),
         ("post", "/v1/leave", Some("admin")),
         ("get", "/v1/locks", Some("read")),

@@ -201,6 +201,6 @@ impl Client {
     /// The ids of the leases that are tied.
     #[doc(hidden)]
     pub async fn tied_leases(&self) -> Result<Vec<String>, Error> {
-        self.list_leases("/v1/leases?tied=true").await
+        self.list_leases("/v1/leases:tied").await
     }
 }

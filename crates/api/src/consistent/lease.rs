@@ -14,7 +14,7 @@ use super::call::{Once, OnceHeader, unread, write};
 use super::convert::{lease, lease_id, number};
 use crate::app::App;
 use crate::exchange::answer::Json;
-use crate::exchange::extract::{Query, Segment, switch};
+use crate::exchange::extract::{Query, Segment};
 use crate::exchange::key_text::key_text;
 use crate::exchange::openapi::{AgreedReads, AgreedWrites, Always};
 use crate::exchange::paging::{Page, PageQuery, Paging};
@@ -155,22 +155,9 @@ pub(crate) async fn revoke(
     Ok(Json(Revision { revision }))
 }
 
-#[derive(Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub(crate) struct ListQuery {
-    /// Only the leases that are tied to a process: see `POST /v1/leases/{id}/tie`.
-    #[param(value_type = Option<bool>)]
-    tied: Option<String>,
-    #[param(ignore)]
-    limit: Option<String>,
-    #[param(ignore)]
-    cursor: Option<String>,
-}
-
 /// All leases.
 #[utoipa::path(
-    get, path = "/v1/leases", operation_id = "listLeases", tag = "consistent", params(ListQuery, PageQuery),
+    get, path = "/v1/leases", operation_id = "listLeases", tag = "consistent", params(PageQuery),
     responses(
         (status = 200, body = LeaseList, description = "The ids of all leases"),
         (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`, `bad_cursor`"),
@@ -180,25 +167,38 @@ pub(crate) struct ListQuery {
 )]
 pub(crate) async fn list(
     State(app): State<App>,
-    Query(ListQuery {
-        tied,
-        limit,
-        cursor,
-    }): Query<ListQuery>,
+    Query(page): Query<PageQuery>,
 ) -> Result<Json<Page<LeaseList>>, Refusal> {
-    let paging = Paging::new(PageQuery { limit, cursor })?;
-    let list = match switch("tied", tied.as_deref())? {
-        true => app.service().tied_leases().await,
-        false => app.service().leases().await,
-    };
-    let mut leases = list
-        .map_err(unread)?
-        .leases
-        .into_iter()
-        .map(|lease| lease_id(lease.id))
-        .collect();
+    let paging = Paging::new(page)?;
+    Ok(page_of(
+        app.service().leases().await.map_err(unread)?,
+        paging,
+    ))
+}
+
+/// The leases that are tied to a process.
+#[utoipa::path(
+    get, path = "/v1/leases:tied", operation_id = "listTiedLeases", tag = "consistent", params(PageQuery),
+    responses(
+        (status = 200, body = LeaseList, description = "The ids of the tied leases"),
+        (status = 400, body = Problem, content_type = "application/problem+json", description = "`bad_parameter`, `bad_cursor`"),
+        Always,
+        AgreedReads,
+    )
+)]
+pub(crate) async fn list_tied(
+    State(app): State<App>,
+    Query(page): Query<PageQuery>,
+) -> Result<Json<Page<LeaseList>>, Refusal> {
+    let paging = Paging::new(page)?;
+    let list = app.service().tied_leases().await.map_err(unread)?;
+    Ok(page_of(list, paging))
+}
+
+fn page_of(list: dui_node::service::LeaseList, paging: Paging) -> Json<Page<LeaseList>> {
+    let mut leases = list.leases.iter().map(|it| lease_id(it.id)).collect();
     let cursor = paging.cut(&mut leases, |id: &String| vec![id.clone()]);
-    Ok(Page::json(LeaseList { leases }, cursor))
+    Page::json(LeaseList { leases }, cursor)
 }
 
 fn shown(id: i64, ttl: i64) -> Lease {
