@@ -55,8 +55,7 @@ func (c *Client) Lead(ctx context.Context, name string, work func(context.Contex
 	for failures := 0; open.Err() == nil; {
 		lock, err := w.take(open)
 		if err != nil {
-			// While its node is down, a proxy answers in words of its own.
-			if open.Err() == nil && !isGone(err) && !MayPass(err) && kindOf(err) != NotUnderstood {
+			if open.Err() == nil && !isOutage(err) {
 				return err
 			}
 			w.pause(open, 2, err)
@@ -78,6 +77,11 @@ func (c *Client) Lead(ctx context.Context, name string, work func(context.Contex
 		return nil
 	}
 	return c.interruption(open)
+}
+
+// A full store gets room again. While its node is down, a proxy answers in words of its own.
+func isOutage(err error) bool {
+	return MayPass(err) || isGone(err) || CodeOf(err) == CodeEntriesFull || kindOf(err) == NotUnderstood
 }
 
 // runTerm runs the work once, and resigns. An error after a request to stop is no failure.

@@ -101,6 +101,8 @@ func TestLeadOutlastsAnOutageButNotARefusal(t *testing.T) {
 	client, warned := warnings(clientAt(t, front(t, nodes[0], func(w http.ResponseWriter, r *http.Request, node http.Handler) {
 		if count := requests.Add(1); count <= 3 {
 			refuse(w, 503, CodeNoLeader)
+		} else if count == 5 {
+			refuse(w, 507, CodeEntriesFull)
 		} else if count == 4 {
 			http.Error(w, "a proxy", http.StatusBadGateway)
 		} else {

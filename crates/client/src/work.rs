@@ -237,9 +237,10 @@ async fn run<T>(
     (result, is_stopped)
 }
 
-/// While its node is down, a proxy answers in words of its own.
+/// A full store gets room again. While its node is down, a proxy answers in words of its own.
 fn is_outage(error: &Error) -> bool {
-    error.may_pass() || error.is(Code::UnknownLease) || matches!(error, Error::NotUnderstood { .. })
+    let is_foreign = matches!(error, Error::NotUnderstood { .. });
+    error.may_pass() || error.is(Code::UnknownLease) || error.is(Code::EntriesFull) || is_foreign
 }
 
 /// Half of it is random, so that replicas with the same fault do not keep step.

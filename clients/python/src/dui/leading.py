@@ -7,7 +7,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from .asking import Asking
-from .errors import Closed, Error, NotUnderstood
+from .errors import Closed, Error, NotUnderstood, Problem
 from .keeper import Keeper
 from .lease import is_unknown
 from .lock import Leadership
@@ -52,8 +52,7 @@ class Leading:
             try:
                 return Leadership(self._api, *await waiter.take(self._path, self._value))
             except Error as error:
-                # While its node is down, a proxy answers in words of its own.
-                if not (error.may_pass or is_unknown(error) or isinstance(error, NotUnderstood)):
+                if not is_outage(error):
                     raise
                 self._note(error)
             errors += 1
@@ -95,3 +94,9 @@ class Leading:
         if error and not self._is_in_outage:
             self._keeper.process.warn("the campaign for %s is interrupted, and tries again: %s", self._what, error)
         self._is_in_outage = error is not None
+
+
+def is_outage(error: Error) -> bool:
+    """A full store gets room again. While its node is down, a proxy answers in words of its own."""
+    is_full = isinstance(error, Problem) and error.code == "entries_full"
+    return error.may_pass or is_unknown(error) or is_full or isinstance(error, NotUnderstood)

@@ -10,7 +10,8 @@ use axum::body::Body;
 use axum::http::Request;
 use dui_client::runs::Runs;
 use dui_client::{
-    Client, Code, ConsistentOptions, Leadership, Lock, LockOptions, ReadOptions, Txn, TxnOperation,
+    Client, Code, ConsistentOptions, Leadership, Lock, LockOptions, Problem, ReadOptions, Txn,
+    TxnOperation,
 };
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
@@ -269,14 +270,15 @@ async fn busy_work_hears_the_request_to_stop_and_so_does_a_task_whose_lead_is_dr
 }
 
 #[tokio::test]
-async fn a_leader_outlasts_the_errors_of_a_proxy() {
+async fn a_leader_outlasts_the_errors_of_a_proxy_and_a_full_store() {
     let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let client = Client::new(&proxy.local_addr().unwrap().to_string()).unwrap();
     let refusing = async {
-        for _ in 0..3 {
+        let full = serde_json::to_string(&Problem::new(Code::EntriesFull, "full")).unwrap();
+        for (status, body) in [(502, "<html>"), (507, &full), (502, ""), (502, "")] {
             let (mut socket, _) = proxy.accept().await.unwrap();
             assert_ne!(socket.read(&mut [0; 4_096]).await.unwrap(), 0);
-            let answer = "HTTP/1.1 502 Bad Gateway\r\nconnection: close\r\n\r\n<html>";
+            let answer = format!("HTTP/1.1 {status} No\r\nconnection: close\r\n\r\n{body}");
             socket.write_all(answer.as_bytes()).await.unwrap();
         }
     };

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::held_lock::Lock;
 use crate::service::access::Service;
-use crate::service::error::Error;
+use crate::service::error::{Error, Limit};
 use crate::service::keeper::RETRY_AFTER;
 
 /// The pause after failed work doubles from the first of these times to the second.
@@ -79,9 +79,12 @@ impl Service {
     }
 }
 
-/// After a slow grant, the lease can be gone before its first use.
+/// After a slow grant, the lease can be gone before its first use. A full store gets room again.
 fn is_outage(error: &Error) -> bool {
-    error.may_pass() || [Error::LockLost, dui_kv::Error::LeaseNotFound.into()].contains(error)
+    use dui_kv::Error::{LeaseNotFound, NoSpace};
+    error.may_pass()
+        || [Error::LockLost, LeaseNotFound.into(), NoSpace.into()].contains(error)
+        || matches!(error, Error::Limited(Limit::Store | Limit::Quota, _))
 }
 
 /// If `lead` is dropped, a task that the work has spawned can still have the lock.
