@@ -90,7 +90,7 @@ def test_deaf_work_is_reported_and_fenced(either: Either, dui_node: Any, dui_cli
 
 
 def test_lead_outlasts_an_outage_with_one_warning_and_raises_a_refusal(either: Either, caplog: Any) -> None:
-    answers = [problem(503, "no_leader"), (502, "a proxy"), problem(507, "entries_full")] + [problem(403, "role_too_low")]
+    answers = [problem(503, "no_leader"), (502, "a proxy"), problem(507, "entries_full"), problem(403, "role_too_low")]
     with Impostor(respond=lambda *_: answers.pop(0)) as node:
         client = either.connect(node.address)
         assert code_of(lambda: either.wait(client.lead("a", print))) == "role_too_low"
