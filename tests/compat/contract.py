@@ -33,5 +33,12 @@ def main(show):
 
 
 if __name__ == "__main__":
-    verdict.run("contract", main, ["each holder keeps each row that needs no newer node",
-                                   "ties and jobs work at a new node under the old leader"], namespace=False)
+    verdict.run(
+        "contract",
+        main,
+        [
+            "each holder keeps each row that needs no newer node",
+            "ties and jobs work at a new node under the old leader",
+        ],
+        namespace=False,
+    )
