@@ -1,7 +1,7 @@
 //! Tie: a connection whose end tells a node that this process has ended, so that it revokes a lease.
 //!
 //! The node takes a close for that proof, unless a goodbye comes first. So the socket never enters a
-//! pool, and [`Armed`] alone closes it. A tie that fails is no error: the time to live decides.
+//! pool, and `Armed` alone closes it. A tie that fails is no error: the time to live decides.
 
 use std::io;
 use std::net::Ipv4Addr;
