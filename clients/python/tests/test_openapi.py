@@ -26,6 +26,7 @@ LEFT_OUT = {
     "getMetrics": "it is for Prometheus",
     "listPrometheusTargets": "it is for Prometheus; `services` has the same instances",
     "getLock": "`locks` has the queue of each lock",
+    "getRoom": "it is for `dui import` and `dui revert`",
     "listTiedLeases": "a holder asks its own lock",
     "releaseLock": "each lock has a lease of its own, which `release` revokes",
     "resignFromElection": "each candidate has a lease of its own, which `resign` revokes",
@@ -33,7 +34,7 @@ LEFT_OUT = {
 # A client calls these by itself, for the locks and leases that it keeps.
 OWN_CALLS = {"renewLeases", "watchLeases", "tieLease"}
 # The command needs these, so the Rust client has hidden methods for them.
-HIDDEN = {("Rust", "getLock"), ("Rust", "listTiedLeases")}
+HIDDEN = {("Rust", "getLock"), ("Rust", "listTiedLeases"), ("Rust", "getRoom")}
 # A method has the name of its operation, with or without `get` or `list`, except for these.
 METHODS = {
     "beginJob": "once", "endJob": "once",

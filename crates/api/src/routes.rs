@@ -175,6 +175,7 @@ routes! {
         get "/v1/consistent:count" Read Normal consistent::keys::count, direct;
         get "/v1/consistent:versions" Read Normal consistent::versions::list, direct;
         get "/v1/consistent:history" Read Normal consistent::history::list;
+        get "/v1/consistent:room" Read Normal consistent::room::room;
         post "/v1/consistent:txn" Write Normal txn::txn [txn::bytes_max];
         post "/v1/consistent:compact" Write Urgent txn::compact;
         get "/v1/leases" Read Normal lease::list;
@@ -444,6 +445,7 @@ mod tests {
         ("get", "/v1/consistent:count", Some("read")),
         ("get", "/v1/consistent:history", Some("read")),
         ("get", "/v1/consistent:keys", Some("read")),
+        ("get", "/v1/consistent:room", Some("read")),
         ("post", "/v1/consistent:txn", Some("write")),
         ("get", "/v1/consistent:versions", Some("read")),
         ("get", "/v1/discovery", Some("read")),

@@ -71,6 +71,8 @@ mod request_id;
 mod retry;
 mod rights;
 #[doc(hidden)]
+pub mod room;
+#[doc(hidden)]
 pub mod runs;
 mod schedule;
 mod services;

@@ -164,13 +164,13 @@ mod tests {
     fn every_method_that_an_older_leader_gets_has_a_path() {
         use Method::{
             Accounts, Administer, Command, ConsulRead, ConsulTxn, ConsulWait, History, Login,
-            Rights, Roster, Tie, Ties, Top,
+            Rights, Room, Roster, Tie, Ties, Top,
         };
         let all = (1..).map_while(|number| Method::try_from(number).ok());
         for method in all.filter(|it| {
             ![
                 Rights, Login, Accounts, Administer, Command, Roster, ConsulRead, ConsulTxn,
-                ConsulWait, Top, History, Tie, Ties,
+                ConsulWait, Top, History, Tie, Ties, Room,
             ]
             .contains(it)
         }) {

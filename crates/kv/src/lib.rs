@@ -62,6 +62,6 @@ pub use request::{
 pub use response::{Body, Header, LeaseTtl, Range, Response};
 pub use store::{BadSnapshot, Keep, LeaseLeft, Loading, Snapshot, Store};
 #[doc(hidden)]
-pub use store::{client_limits, usage};
+pub use store::{client_limits, room, usage};
 pub use versions::{AllVersions, Changes, KvHash};
 pub use watch::{Event, Events, Watches};

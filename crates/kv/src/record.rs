@@ -194,7 +194,7 @@ impl KeyValue<'_> {
         }
     }
 
-    fn encoded_len(&self) -> usize {
+    pub(crate) fn encoded_len(&self) -> usize {
         let fields = self.on_the_wire();
         let lengths = fields.map(|(_, number, bytes)| 1 + encoded_len_varint(number) + bytes.len());
         lengths.sum()

@@ -73,6 +73,11 @@ impl Leader {
         self.policy.keep.is_some()
     }
 
+    /// The quota on which a large change can count.
+    pub fn sure_quota_bytes(&self) -> Result<u64, Error> {
+        Ok(self.policy.admission.sure_quota_bytes(&*self.led_group()?))
+    }
+
     /// How many writes wait for their turn.
     pub fn waiting(&self) -> usize {
         self.writes.turns.waiting()

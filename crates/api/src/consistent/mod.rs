@@ -17,6 +17,7 @@ pub(crate) mod lease;
 pub(crate) mod locks;
 mod page;
 mod queue;
+pub(crate) mod room;
 mod series;
 pub(crate) mod tie;
 pub(crate) mod txn;

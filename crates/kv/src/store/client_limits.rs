@@ -11,12 +11,12 @@ use prost::Message;
 
 use super::usage::{bytes_of, session_count, spaced};
 use super::{ITEM_BYTES, Store, item_bytes};
-use crate::auth::Rights;
+use crate::auth::{KeySet, Rights, Span};
 use crate::consul::{ROW_BYTES, Request, SESSIONS_MAX, Verb};
 use crate::request::{Change, Operation, PutRequest, TxnRequest};
 use crate::txn;
 
-const SHARE: u64 = 15;
+pub const SHARE: u64 = 15;
 /// A larger write is no lock.
 const LOCK_BYTES_MAX: u64 = 16 << 10;
 /// A lock of Consul leaves its key behind. So a client's keys count a little even for a lock.
@@ -79,14 +79,7 @@ pub fn check(store: &Store, change: &Change, who: &Claimant) -> Result<u64, Exce
     if growth == 0 || used + growth <= most {
         return Ok(growth);
     }
-    let mut own = bytes_of(store, keys);
-    if !who.compacts {
-        own += keys
-            .spans()
-            .iter()
-            .map(|it| store.versions.old_bytes_of(it.keys()))
-            .sum::<u64>();
-    }
+    let mut own = share_bytes(store, keys, who.compacts);
     if let Some(lease) = lease_of(change).filter(|_| written <= LOCK_BYTES_MAX) {
         let leaves_key = Request::of(change).is_some_and(|it| it.session.is_none());
         own = if leaves_key { own / KEYS_FOR_LOCK } else { 0 };
@@ -95,6 +88,15 @@ pub fn check(store: &Store, change: &Change, who: &Claimant) -> Result<u64, Exce
     (own + own_pending + growth <= most)
         .then_some(growth)
         .ok_or(refusal)
+}
+
+/// What a client holds that may write `keys`.
+pub(super) fn share_bytes(store: &Store, keys: &KeySet, compacts: bool) -> u64 {
+    let old = |it: &Span| store.versions.old_bytes_of(it.keys());
+    match compacts {
+        true => bytes_of(store, keys),
+        false => bytes_of(store, keys) + keys.spans().iter().map(old).sum::<u64>(),
+    }
 }
 
 /// Whether the client whose leases satisfy `is_own` may begin one more session.

@@ -14,6 +14,7 @@ mod cost;
 mod due;
 mod history;
 mod permit;
+pub mod room;
 mod sizes;
 mod snapshot;
 pub mod usage;

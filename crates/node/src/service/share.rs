@@ -5,17 +5,29 @@ use std::sync::{Arc, Mutex};
 use dui_core::mutex::lock;
 use dui_flow::client_shares::{Consumer, Shares};
 use dui_kv::client_limits::{Claimant, Exceeded, check};
+use dui_kv::room::Room;
 use dui_kv::{Change, Level, Store};
 
 use super::access::Service;
 use super::error::{Error, Limit};
+use super::forward::method::Method;
 use super::rights::identity::Granted;
 use super::rights::owner::{Owner, is_marked};
+use super::route::{Call, Effect, Needs, Plan};
 
 /// The bytes of a write that the store does not show yet.
 pub(super) struct Pending(Arc<Mutex<Shares>>, Consumer, usize);
 
 impl Service {
+    /// How much the caller could write through this node.
+    #[doc(hidden)]
+    pub async fn room(&self) -> Result<Room, Error> {
+        let (mut room, own) = (self.call(RoomWanted).await?, self.limits());
+        room.request_bytes = room.request_bytes.min(own.request_bytes() as u64);
+        room.operations = room.operations.min(own.operations() as u64);
+        Ok(room)
+    }
+
     pub(super) fn claim_share(
         &self,
         store: &Store,
@@ -53,6 +65,34 @@ impl Service {
 impl Drop for Pending {
     fn drop(&mut self) {
         lock(&self.0).give_back(Some(&self.1), self.2);
+    }
+}
+
+#[derive(Clone)]
+pub(super) struct RoomWanted;
+
+impl Call for RoomWanted {
+    type Output = Room;
+
+    fn plan(&self) -> Plan {
+        Plan::new(Method::Room, Needs::Leader, Effect::Reads)
+    }
+
+    fn encoded(&self) -> Vec<u8> {
+        Vec::new()
+    }
+
+    async fn run(self, service: &Service) -> Result<Room, Error> {
+        let (store, leader) = (service.consistent.read().await?, &service.replica().leader);
+        let granted = service.permit(&store, |it| it.level() >= Level::Read)?;
+        let (limits, quota) = (service.limits(), leader.sure_quota_bytes()?);
+        Ok(Room::of(
+            &store,
+            &granted.rights,
+            limits,
+            quota,
+            leader.compacts(),
+        ))
     }
 }
 

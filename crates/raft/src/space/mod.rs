@@ -79,6 +79,12 @@ impl Admission {
         self.rules.quota_bytes
     }
 
+    /// The quota on which a large change can count.
+    #[doc(hidden)]
+    pub fn sure_quota_bytes(&self, group: &Group) -> u64 {
+        self.plan(group, |plan| plan.sure_quota_bytes())
+    }
+
     /// The voter with the smallest disk, if this disk cannot hold the configured quota.
     pub fn smallest_disk(&self, group: &Group) -> Option<NodeId> {
         let (limit, voter) = self.plan(group, |plan| plan.smallest_disk())?;

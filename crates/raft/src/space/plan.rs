@@ -113,6 +113,14 @@ impl Plan<'_> {
         if changes { limit - slack } else { present }
     }
 
+    /// The least quota that the store gets with the present disks, however it grows.
+    pub(super) fn sure_quota_bytes(&self) -> u64 {
+        match self.smallest_disk() {
+            Some((limit, _)) if limit < self.rules.quota_bytes => limit - 2 * (limit / SLACK),
+            _ => self.rules.quota_bytes,
+        }
+    }
+
     /// The largest quota that the disks of the voters can hold, and the voter that limits it.
     pub(super) fn smallest_disk(&self) -> Option<(u64, NodeId)> {
         let disks = || {

@@ -91,6 +91,9 @@ pub enum Method {
     /// Lists the tied leases.
     #[doc(hidden)]
     Ties = 36,
+    /// Shows how much the caller could write.
+    #[doc(hidden)]
+    Room = 37,
 }
 
 /// Which leaders of older releases know a method.
@@ -166,6 +169,7 @@ impl Method {
             Self::History => (Rights, Short, Normal),
             Self::Tie => (Rights, Long, Normal),
             Self::Ties => (Rights, Short, Normal),
+            Self::Room => (Rights, Short, Normal),
         }
     }
 }

@@ -35,6 +35,7 @@ use crate::service::rights::login::Login;
 use crate::service::rights::own::Demand;
 use crate::service::roster::Ask;
 use crate::service::route::{Call, Effect};
+use crate::service::share::RoomWanted;
 use crate::service::ties::{AllTied, Tied};
 use crate::service::top;
 use crate::service::watch::follower::JUDGED;
@@ -178,6 +179,7 @@ impl<'a> Request<'a> {
             Method::Top => self.call(top::Ask),
             Method::Tie => self.call::<Tied>(decode(bytes)?),
             Method::Ties => self.call(AllTied),
+            Method::Room => self.call(RoomWanted),
             Method::Watch => Box::pin(self.watch()),
         })
     }
