@@ -3,15 +3,18 @@
 All commands ask a worker. The time and the memory are those of the command.
 """
 
+import collections
 import os
 import random
 import subprocess
 import time
 
 from tests.entries.shop import Shop, random_reverts
+from tests.entries.syncs import Syncs
 from tests.harness import joined, net, verdict
 
 ROUNDS = 200
+CLUSTERS, SYNC_ROUNDS = 6, 80
 KILLS = 8
 KEYS = 100_000
 GROWTH_MAX = 15
@@ -71,8 +74,18 @@ def large(show, shop, keys):
     return seconds, mib
 
 
+def random_syncs(show, laptop, hosts):
+    outcomes = collections.Counter()
+    for seed, host in enumerate(hosts):
+        town = joined.Joined(show, laptop)
+        outcomes += Syncs(town, host, random.Random(seed), ("admin", "share", "quota")[seed % 3]).rounds(SYNC_ROUNDS)
+        town.kill(*town.live)
+    show.must(len(outcomes) == 4, f"random syncs and reverts near the limits do all or nothing: {dict(outcomes)}")
+
+
 def main(show):
-    laptop, worker, *managers = net.hosts(show, 5)
+    laptop, worker, *managers = net.hosts(show, 5 + CLUSTERS)
+    random_syncs(show, laptop, [managers.pop() for _ in range(CLUSTERS)])
     town = joined.Joined(show, laptop)
     shop = Shop(town, town.found(managers, [worker])[-1])
     wrong = [it for it in random_reverts(shop, random.Random(2), ROUNDS) if it[0] != it[1]]
@@ -84,6 +97,7 @@ def main(show):
 
 if __name__ == "__main__":
     verdict.run("revert", main, limits=[
+        f"{SYNC_ROUNDS} rounds of syncs and reverts, two at a time, at each of {CLUSTERS} nodes with random limits",
         f"{ROUNDS} random reverts are exact, and so are {KILLS} with a killed leader",
         f"{10 * KEYS:,} keys take at most {GROWTH_MAX} times the time and memory of {KEYS:,}, and cost no lock",
     ])

@@ -14,6 +14,7 @@ import subprocess
 import unittest
 
 from tests.entries.shop import Shop, encoded, random_reverts
+from tests.entries.syncs import Syncs
 from tests.harness.joined import PATIENCE
 from tests.joining.base import Story
 
@@ -33,6 +34,18 @@ class Mistakes(Story):
 
     def values(self):
         return {it["key"]: it.get("value") for it in self.lines(self.here, "export", "--consistent", "shop/")}
+
+    def crossed(self, words, shown, act):
+        """Acts while a command asks its question, and then says yes."""
+        keyboard, terminal = pty.openpty()
+        with subprocess.Popen(self.here.inside(*self.town.argv(self.here, *words)), stdin=terminal, text=True,
+                              stdout=subprocess.PIPE, stderr=subprocess.PIPE) as command, open(keyboard, "w") as tty:
+            os.close(terminal)
+            self.assertTrue(any(shown in line for line in command.stdout))
+            act()
+            print("y", file=tty, flush=True)
+            told = command.communicate(timeout=PATIENCE)[1]
+        return command.returncode, told
 
     def test_who_and_when_outlast_the_leader_and_each_revert_is_exact(self):
         *managers, worker = self.begin(3, 1)
@@ -124,17 +137,11 @@ class Mistakes(Story):
             shop.fill(200, flags)
             revision, before = shop.state()
             shop.ask("DELETE", "/v1/kv/shop/?recurse")
-            keyboard, terminal = pty.openpty()
             words = "revert", "shop/", "--to", revision
-            with subprocess.Popen(self.here.inside(*self.town.argv(self.here, *words)), stdin=terminal, text=True,
-                                  stdout=subprocess.PIPE, stderr=subprocess.PIPE) as revert, open(keyboard, "w") as tty:
-                os.close(terminal)
-                self.assertTrue(any("200 to add" in line for line in revert.stdout))
-                shop.ask("PUT", "/v1/kv/shop/many/0000150", b"theirs")
-                print("y", file=tty, flush=True)
-                told = revert.communicate(timeout=PATIENCE)[1]
-            self.assertRegex(told, "app@.* has changed 'shop/many/0000150'.*\n.*128 of 200 changes")
-            self.assertEqual((revert.returncode, self.values()["shop/many/0000150"]), (1, "theirs"))
+            code, told = self.crossed(words, "200 to add",
+                                      lambda: shop.ask("PUT", "/v1/kv/shop/many/0000150", b"theirs"))
+            self.assertRegex(told, f"app@.* has changed 'shop/many/0000150'.*\ndui: {127 if flags else 0} of 200")
+            self.assertEqual((code, self.values()["shop/many/0000150"]), (1, "theirs"))
             saved = pathlib.Path(re.search(r"dui import --consistent (\S+)\)", told)[1])
             self.addCleanup(saved.unlink)
             self.assertEqual(saved.stat().st_mode & 0o077, 0)
@@ -161,6 +168,7 @@ class Mistakes(Story):
             file(f"tree/{it[0]}", *it[1:])
         for same in [folder / "tree", file("b.yaml", yaml.replace("\n", "\r\n"), "utf-16"),
                      file("c.json", '{"on": "no", "db": {"v": 1.10, "motd": "é\\n"}}', "utf-8-sig"),
+                     file("c.toml", "on = 'no' # x\r\n[db]\r\nv = 1.10\r\nmotd = '''\r\né\r\n'''"),
                      file("d.jsonl", self.dui("export", "--consistent", "shop/"))]:
             self.assertIn("nothing to change", self.dui(*sync, same))
         (folder / "tree/link").symlink_to(".git/HEAD")
@@ -170,19 +178,112 @@ class Mistakes(Story):
                          ("no entry", file("g.yaml", "# nothing\n")), ("no entry", file("h.json", "{}")),
                          ("line 1", file("i.json", "404: Not Found")), ("leads out", folder / "tree"),
                          ("leads out", folder / "other"), ("'shop/lock' has a lease", file("k.yml", "lock: x")),
+                         (r"read Java's \.properties", file("app.properties", "db.password: abc #1")),
                          ("twice", file("j.yaml", "a/b: 1\na: {b: 2}"))]:
             self.fails(why, self.here, *sync, bad)
-        for text, told in [("404: Not Found", "may be an error"), ('{"message": "no"}', "may be an error"),
-                           (yaml, "nothing to change")]:
+        for text, told in [("404: Not Found", "remove 3 of the 3"), ('{"message": "no"}', "remove 3 of the 3"),
+                           ("on: no #1", "--format yaml"), (yaml, "nothing to change")]:
             done = subprocess.run(self.here.inside(*self.town.argv(self.here, *sync, "-")), input=text, text=True,
                                   capture_output=True, timeout=PATIENCE)
             self.assertIn(told, done.stdout + done.stderr)
         self.fails("empty prefix", self.here, *sync[:-1], "", folder / "a.yml")
         self.fails("--prefix shop/", self.here, *sync[:-1], "shop", folder / "d.jsonl")
-        self.assertEqual(shop.state()[0], first[0] + 1)
         large = file("large.json", json.dumps({f"z{number}": "v" * 600_000 for number in range(4)}))
-        told = self.town.attempt(self.here, *sync, large).stderr
-        self.assertTrue(re.search("raise the quota.*\n.*5 of 7 changes", told), told)
+        for words in (*sync, "--allow-mass-removal"), ("import", "--consistent", "--prefix", "shop/"):
+            for dry in [], ["--dry-run"]:
+                self.fails("'shop/z3' finds no room.*nothing was changed", self.here, *words, large, *dry)
+        file("three/a", "1"), file("three/b", "v" * 1_600_000)
+        self.fails("'shop/b' has 16000.. bytes", self.here, *sync, folder / "three", "--allow-mass-removal")
+        self.assertEqual(shop.state()[0], first[0] + 1)
+
+        (folder / "tree/link").unlink()
+        file("tree/db/.htpasswd", "theirs")
+        shop.ask("PUT", "/v1/consistent/shop/db/.htpasswd", b"by hand")
+        done = self.town.attempt(self.here, *sync, folder / "tree")
+        self.assertRegex(done.stdout + done.stderr, r"(?s)= shop/db/\.htpasswd\n.*nothing to.*'\.git', 'db/\.htpasswd'")
+        shop.fill(6)
+        self.fails("remove 6 of the 9 keys in 'shop/'.*--allow-mass-removal", self.here, *sync, folder / "tree")
+        self.assertIn("6 to remove", self.dui(*sync, folder / "tree", "--allow-mass-removal"))
+        self.assertEqual(self.values()["shop/db/.htpasswd"], "by hand")
+
+    def test_random_syncs_and_reverts_near_the_limits_do_all_or_nothing(self):
+        self.network()
+        outcomes = Syncs(self.town, self.host(), random.Random(1), "share").rounds(25)
+        self.assertTrue(outcomes["done"] and outcomes["refused"], outcomes)
+
+    def test_a_change_of_a_key_that_is_equal_or_absent_stops_a_revert(self):
+        shop = self.alone()
+        for method, key in ("PUT", "same"), ("DELETE", "same"), ("PUT", "absent"):
+            shop.ask("DELETE", "/v1/kv/shop/?recurse")
+            for name in "same", "host":
+                shop.ask("PUT", f"/v1/kv/shop/{name}", b"old")
+            revision = shop.state()[0]
+            shop.ask("PUT", "/v1/kv/shop/host", b"new")
+            code, told = self.crossed(("revert", "shop/", "--to", revision), "1 to change",
+                                      lambda method=method, key=key: shop.ask(method, f"/v1/kv/shop/{key}", b"x"))
+            self.assertRegex(told, f"has changed 'shop/{key}'.*\ndui: 0 of 1 changes")
+            self.assertEqual((code, self.values()["shop/host"]), (1, "new"))
+        code, told = self.crossed(("revert", "shop/", "--to", revision), "1 to change", lambda: shop.etcd(
+            "kv/put", key=encoded("shop/lock"), lease=shop.etcd("lease/grant", TTL=600)["ID"]))
+        self.assertEqual((code, self.values()), (0, {"shop/host": "old", "shop/same": "old", "shop/lock": ""}), told)
+
+    def test_a_revert_takes_what_the_user_points_at(self):
+        shop = self.alone()
+        shop.ask("PUT", "/v1/consistent/shop/limit", b"80")
+        (old,) = self.lines(self.here, "history", "shop/limit", "--json")
+        shop.ask("PUT", "/v1/consistent/shop/limit_max", b"true")
+        compaction = shop.state()[0]
+        shop.ask("PUT", "/v1/consistent/shop/limit", b"90")
+        to = "--to", old["revision"], "--yes"
+        self.fails("'shop/limit_max'.*--key=shop/limit.*--prefix=shop/limit", self.here, "revert", "shop/limit", *to)
+        self.fails("--prefix=sho ", self.here, "revert", "sho", *to)
+        self.assertIn("1 to change, 1 to remove", self.dui("revert", "--prefix", "shop/limit", *to, "--dry-run"))
+        undo = self.dui("revert", "--key", "shop/limit", *to).split("to undo it: dui")[1]
+        self.assertEqual(self.values(), {"shop/limit": "80", "shop/limit_max": "true"})
+        self.dui(*shlex.split(undo), "--yes")
+        self.dui("compact", compaction)
+        for meant in "shop/", "shop/limit":
+            self.fails(f"dui revert --key shop/limit --to {old['revision']}", self.here, "revert", meant, *to)
+        self.dui("revert", "--key", "shop/limit", *to)
+        self.assertEqual(self.values(), {"shop/limit": "80", "shop/limit_max": "true"})
+
+        self.assertIn("add --consistent", self.town.attempt(self.here, "export", "shop/").stderr)
+        copy = self.stage.dir / "copy"
+        copy.write_text(self.dui("history", "shop/limit_max", "--json") + '{"key": "web/a", "value": "1"}')
+        token = self.town.new_token(self.here, "two", "--prefix", "shop/", "--prefix", "web/")
+        for kind, told in (["--consistent"], "1 to add, 0 to change"), ([], "2 to add"):
+            self.town.until(told, lambda kind=kind, told=told: told in self.town.attempt(
+                self.here, "import", copy, "--dry-run", *kind, env=[f"DUI_TOKEN={token}"]).stdout)
+        copy.write_text(self.dui("history", "shop/limit", "--json"))
+        self.fails("line 2.*second version", self.here, "import", copy, "--dry-run")
+
+        env = self.set_clock(self.here, "+3h")
+        watch = "watch", "--consistent", "shop/limit_", "--rev", compaction, "--utc"
+        _, out = self.background(self.here, self.town.argv(self.here, *watch, env=env))
+        (written,) = self.lines(self.here, "history", "shop/limit_max", "--json")
+        self.town.until("it shows the change", lambda: "limit_max" in out.read_text())
+        self.assertIn(f"{written['at'][11:19]}", out.read_text())
+
+    def test_commands_with_many_requests_wait_at_the_limit_of_the_rate(self):
+        self.network()
+        self.here, source = self.host(), self.stage.dir / "source"
+        self.town.run(self.here, "init", "--requests-per-second", 2).tickets()
+        for value, *words in ("MQ==", "--consistent"), ("Mg==", "--sync", "--prefix", "shop/"):
+            records = [{"key": f"shop/{it}", "value_base64": value, "flags": it % 2 or None} for it in range(4)]
+            source.write_text(json.dumps(records))
+            self.dui("import", source, *words)
+        self.assertEqual(set(self.values().values()), {"2"})
+
+    def test_what_fits_goes_in_even_at_the_brim(self):
+        self.alone("--quota-bytes", "1MiB", "--max-request-bytes", 400_000)
+        source, plain = self.stage.dir / "source.json", ("--consistent", "--prefix", "shop/")
+        sync = "--sync", "--prefix", "shop/", "--allow-mass-removal"
+        for words, state in [*((sync, {f"{name}{it:04}": "v" * 83 for it in range(5_500)}) for name in "aba"),
+                             (sync, {"y": "v" * 399_955, "z": "v" * 399_955}),
+                             (plain, {"a": "v" * 399_975, "b": "v" * 300_000, "y": "", "z": ""})]:
+            source.write_text(json.dumps(state))
+            self.dui("import", source, *words)
+            self.assertTrue(self.values() == {f"shop/{key}": it for key, it in state.items()})
 
 
 if __name__ == "__main__":

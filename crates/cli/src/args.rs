@@ -53,7 +53,7 @@ pub(crate) use consistent::{
 pub(crate) use context::{ContextAdd, ContextArgs, ContextCommand};
 pub(crate) use doctor::DoctorArgs;
 pub(crate) use entries::{
-    DeleteArgs, Durability, ExportArgs, GetArgs, ImportArgs, ListArgs, PutArgs,
+    DeleteArgs, Durability, ExportArgs, GetArgs, ImportArgs, ListArgs, MapFormat, PutArgs,
 };
 pub(crate) use history::{HistoryArgs, RevertArgs};
 pub(crate) use keys::{KeysArgs, KeysCommand};

@@ -144,10 +144,15 @@ pub(crate) fn of_consul(address: &str, status: u16, body: &[u8]) -> Error {
         413 => 3,
         403 => 7,
         404 | 501 => 12,
-        429 | 500 => UNAVAILABLE,
+        409 => 10,
+        429 => 8,
+        500 => UNAVAILABLE,
         _ => 2,
     };
-    let why = String::from_utf8_lossy(body).chars().take(512).collect();
+    let mut why = String::from_iter(String::from_utf8_lossy(body).chars().take(512));
+    if status == 429 {
+        why.insert_str(0, "too many requests: ");
+    }
     Error::Etcd {
         address: address.into(),
         code,

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
+use clap::{Args, ValueEnum};
 use dui_client::Ack;
 
 use super::address::Ask;
@@ -144,12 +144,19 @@ pub(crate) struct ExportArgs {
     pub(crate) from: Option<PathBuf>,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum MapFormat {
+    Yaml,
+    Json,
+    Toml,
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct ImportArgs {
     #[command(flatten)]
     pub(crate) ask: Ask,
     /// File with the output of `dui export`, `etcdctl get -w json` or `consul kv export`. Or, with
-    /// --prefix, a JSON or YAML map, or a directory with a file for each key. "-" reads stdin.
+    /// --prefix, a map in YAML, JSON or TOML, or a directory with a file for each key. "-" reads stdin.
     pub(crate) file: PathBuf,
     /// Puts this text before the names of a map or a directory. The keys of an export must have it.
     #[arg(long, value_name = "PREFIX")]
@@ -158,7 +165,13 @@ pub(crate) struct ImportArgs {
     /// removes what the source lacks.
     #[arg(long, requires = "prefix", conflicts_with_all = ["ack", "timeout"])]
     pub(crate) sync: bool,
-    /// Prints the difference, and changes nothing.
+    /// Lets --sync remove most keys of the prefix, or of a folder in it.
+    #[arg(long, requires = "sync")]
+    pub(crate) allow_mass_removal: bool,
+    /// The format of a map whose file name does not tell it.
+    #[arg(long, value_name = "FORMAT", conflicts_with = "from")]
+    pub(crate) format: Option<MapFormat>,
+    /// Prints the difference, checks the limits, and changes nothing.
     #[arg(long)]
     pub(crate) dry_run: bool,
     /// Starts the import at this line number. Use this flag to continue after an error.

@@ -42,8 +42,15 @@ pub(crate) struct HistoryArgs {
 pub(crate) struct RevertArgs {
     #[command(flatten)]
     pub(crate) ask: Ask,
-    /// Reverts the entries whose keys begin with this text.
-    pub(crate) prefix: String,
+    /// A prefix such as shop/, or a key. If it can mean both, the command asks for one of the flags.
+    #[arg(value_name = "PREFIX", required_unless_present_any = ["key", "prefix"], conflicts_with_all = ["key", "prefix"])]
+    pub(crate) either: Option<String>,
+    /// Reverts only the entry with this key.
+    #[arg(long, value_name = "KEY", conflicts_with = "prefix")]
+    pub(crate) key: Option<String>,
+    /// Reverts all entries whose keys begin with this text.
+    #[arg(long, value_name = "PREFIX")]
+    pub(crate) prefix: Option<String>,
     /// A revision, a time such as 2027-01-02T09:30+01:00, or a duration before now such as 10m.
     #[arg(long, value_name = "WHEN", value_parser = moment, required_unless_present = "from")]
     pub(crate) to: Option<Moment>,

@@ -25,6 +25,7 @@ pub(crate) use cluster::why::why;
 pub(crate) use common::client::{client, client_at, client_of_one, client_of_owner, given};
 pub(crate) use common::heir::inherited;
 pub(crate) use common::heritage::Heritage;
+pub(crate) use common::patience::patiently;
 pub(crate) use consistent::compact::compact;
 pub(crate) use consistent::history::history;
 pub(crate) use consistent::lease::lease;

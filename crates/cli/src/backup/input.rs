@@ -34,10 +34,14 @@ pub(crate) struct Contents {
     /// Those that were alive, by key.
     pub(crate) shared: Vec<Entry>,
     pub(crate) made_ms: u64,
+    /// Of such a snapshot, only the newest state is read.
+    pub(crate) is_of_etcd: bool,
 }
 
 pub(crate) fn contents(path: &Path) -> Result<Contents, Failure> {
-    let (consistent, mut shared, made_ms) = match open(path)? {
+    let input = open(path)?;
+    let is_of_etcd = matches!(input, Input::Snapshot(..));
+    let (consistent, mut shared, made_ms) = match input {
         Input::Snapshot(content, _) => (content.store, Vec::new(), 0),
         Input::Backup(file) => {
             let (backup, shared) = load(file, path)?;
@@ -54,6 +58,7 @@ pub(crate) fn contents(path: &Path) -> Result<Contents, Failure> {
         consistent,
         shared,
         made_ms,
+        is_of_etcd,
     })
 }
 

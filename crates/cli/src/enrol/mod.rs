@@ -272,7 +272,8 @@ async fn lines(client: &Client, restored: Option<&Saved>, is_service: bool) -> R
     let line = async |role: &str| {
         let mut new = NewInvitation::default();
         new.role = Some(role.into());
-        let token = client.invite(&new).await?.token.unwrap_or_default();
+        let made = ask::patiently(async || client.invite(&new).await).await?;
+        let token = made.token.unwrap_or_default();
         Ok::<_, Error>(format!(
             "    dui join {token}{}",
             if is_service { " --systemd" } else { "" }

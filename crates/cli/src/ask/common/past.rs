@@ -4,9 +4,11 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use dui_client::history::{HistoryPage, PastVersion};
 use dui_client::{Client, Code, Error};
-use dui_node::kv::history::{Ask, LIMIT_MAX, Moment, place_of};
+use dui_node::kv::history::{Ask, Moment, cursor_before, place_of};
 use dui_node::kv::{Rights, Store};
 
+use super::patience::patiently;
+use super::scope::Scope;
 use crate::failure::Failure;
 use crate::time;
 
@@ -28,18 +30,23 @@ pub(crate) struct Versions<'a> {
     pub(crate) page: HistoryPage,
 }
 
-/// Asks for all entries with this prefix, as they were at one moment.
-pub(crate) fn entries_at(prefix: &str, at: Moment) -> Ask {
-    Ask {
-        key: prefix.into(),
-        is_prefix: true,
-        at: Some(at),
-        cursor: Vec::new(),
-        limit: LIMIT_MAX,
-    }
-}
-
 impl<'a> Past<'a> {
+    /// A page with the last change of `scope` up to this revision. Before the page's oldest revision,
+    /// it knows only those that were still in force then.
+    pub(crate) async fn last_change(
+        self,
+        scope: &Scope,
+        revision: i64,
+    ) -> Result<HistoryPage, Failure> {
+        let ask = Ask {
+            at: None,
+            cursor: cursor_before(revision.saturating_add(1), 0),
+            limit: 1,
+            ..scope.at(NEWEST)
+        };
+        Ok(self.read(ask).await?.page)
+    }
+
     pub(crate) async fn read(self, mut ask: Ask) -> Result<Versions<'a>, Failure> {
         let mut page = match self {
             Self::Cluster(client) => of_cluster(client, &ask).await?,
@@ -77,12 +84,26 @@ impl Versions<'_> {
 }
 
 async fn of_cluster(client: &Client, ask: &Ask) -> Result<HistoryPage, Failure> {
+    match patiently(async || page_of(client, ask, ask.limit).await).await {
+        Err(error) if error.is(Code::UnknownPath) || error.is(Code::NotDone) => {
+            match ask.is_prefix || ask.at.is_some() {
+                true => Err(Failure::failed(
+                    "the node or its leader is too old for this command: upgrade them",
+                )),
+                false => Ok(of_older_node(client, ask).await?),
+            }
+        }
+        page => Ok(page?),
+    }
+}
+
+pub(crate) async fn page_of(client: &Client, ask: &Ask, limit: u32) -> Result<HistoryPage, Error> {
     let at = ask.at.map(|at| match at {
         Moment::Revision(revision) => revision.to_string(),
         Moment::UnixMs(ms) => format!("@{ms}"),
         Moment::AgoMs(ms) => format!("{ms}ms"),
     });
-    let (cursor, limit) = (URL_SAFE_NO_PAD.encode(&ask.cursor), ask.limit.to_string());
+    let (cursor, limit) = (URL_SAFE_NO_PAD.encode(&ask.cursor), limit.to_string());
     let parameters = [
         (
             if ask.is_prefix { "prefix" } else { "key" },
@@ -92,16 +113,7 @@ async fn of_cluster(client: &Client, ask: &Ask) -> Result<HistoryPage, Failure> 
         ("cursor", Some(&*cursor)),
         ("limit", Some(&*limit)),
     ];
-    match client.history(&parameters).await {
-        Err(error) if error.is(Code::UnknownPath) || error.is(Code::NotDone) => match ask.is_prefix
-        {
-            true => Err(Failure::failed(
-                "the node or its leader is too old for this command: upgrade them",
-            )),
-            false => Ok(of_older_node(client, ask).await?),
-        },
-        page => Ok(page?),
-    }
+    client.history(&parameters).await
 }
 
 /// It knows only the versions since a key was last created.
@@ -111,7 +123,7 @@ async fn of_older_node(client: &Client, ask: &Ask) -> Result<HistoryPage, Error>
     let list = client.versions(&ask.key, Some(ask.limit.min(VERSIONS_MAX) as u16), before);
     let list = list.await?.unwrap_or_default();
     let last = list.versions.last().map_or(1, |it| it.revision);
-    let cursor = dui_node::kv::history::cursor_before(last.cast_signed(), 0);
+    let cursor = cursor_before(last.cast_signed(), 0);
     Ok(HistoryPage {
         versions: list.versions.into_iter().map(Into::into).collect(),
         cursor: list.more.then(|| URL_SAFE_NO_PAD.encode(cursor)),

@@ -20,8 +20,9 @@ use crate::time::Clock;
 /// Lists the changes, newest first.
 pub(crate) async fn history(args: HistoryArgs) -> Result<(), Failure> {
     args.key.as_deref().map_or(Ok(()), check_key)?;
-    let past = match &args.from {
-        Some(path) => Past::Backup(&contents(path)?.consistent),
+    let backup = args.from.as_deref().map(contents).transpose()?;
+    let past = match &backup {
+        Some(backup) => Past::Backup(&backup.consistent),
         None => Past::Cluster(&client(&args.ask)?),
     };
     let (is_prefix, key) = (
@@ -54,11 +55,12 @@ pub(crate) async fn history(args: HistoryArgs) -> Result<(), Failure> {
         }
     }
     let page = versions.page;
-    let compacted = (page.oldest_revision > 1).then(|| {
-        format!(
+    let compacted = (page.oldest_revision > 1).then(|| match &backup {
+        Some(it) if it.is_of_etcd => "dui reads only the newest state in a snapshot of etcd".into(),
+        _ => format!(
             "changes before revision {} are compacted: --from BACKUP reads those in a backup",
             page.oldest_revision
-        )
+        ),
     });
     if count == 0 && args.before.is_none() {
         let remedy = compacted

@@ -4,4 +4,5 @@ pub(super) mod compact;
 pub(super) mod history;
 pub(super) mod lease;
 pub(super) mod revert;
+mod then;
 pub(super) mod txn;

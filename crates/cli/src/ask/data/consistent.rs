@@ -6,6 +6,7 @@ use dui_client::{Client, ConsistentEntry, ConsistentOptions, ReadOptions, Txn, T
 
 use crate::args::{DeleteArgs, GetArgs, ListArgs, PutArgs, ReadConsistent};
 use crate::ask::common::plan::way_back;
+use crate::ask::common::scope::Scope;
 use crate::ask::common::value::{show, shown};
 use crate::failure::Failure;
 use crate::screen::Screen;
@@ -94,7 +95,7 @@ pub(super) async fn delete(client: &Client, args: &DeleteArgs) -> Result<(), Fai
     screen.answer(args.json, &done, || Text::line(text))?;
     if !args.json {
         let revision = done.revision;
-        let advice = way_back(client, prefix, revision.saturating_sub(1)).await;
+        let advice = way_back(client, &Scope::prefix(prefix), revision.saturating_sub(1)).await;
         stderr::write(Text::line(format!("dui: that was revision {revision}; {advice}")).as_str());
     }
     Ok(())

@@ -23,7 +23,7 @@ use crate::text::Text;
 use crate::time::{self, Clock};
 
 /// How long a command for a shared entry looks for a consistent one, to give a hint.
-const HINT_WAIT_MAX: Duration = Duration::from_millis(500);
+pub(super) const HINT_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// Writes a value.
 pub(crate) async fn put(args: PutArgs) -> Result<(), Failure> {

@@ -10,10 +10,13 @@ use dui_client::{Binary, Client, EntryValue, Error};
 use dui_node::kv::Span;
 use serde::Serialize;
 use serde_json::json;
+use tokio::time::timeout;
 
-use super::prefix::is_meant;
+use super::entries::HINT_WAIT_MAX;
+use super::prefix::{OF_NODES, is_meant};
 use crate::args::ExportArgs;
 use crate::ask::common::client::client;
+use crate::ask::common::patience::patiently;
 use crate::ask::common::progress::Progress;
 use crate::backup::{Contents, contents};
 use crate::etcd_json::{Answer, Kv, Lease, prefix_range};
@@ -55,7 +58,9 @@ enum Key {
 pub(crate) async fn export(args: ExportArgs) -> Result<(), Failure> {
     let screen = Screen::stdout();
     let mut progress = Progress::default();
+    let mut is_empty = true;
     let print = |exported: Exported| {
+        is_empty = false;
         screen.print(&Text::json(&exported)?)?;
         if !screen.is_a_terminal() {
             progress.add(1);
@@ -68,7 +73,34 @@ pub(crate) async fn export(args: ExportArgs) -> Result<(), Failure> {
         (None, false) => shared(&client(&args.ask)?, &args.prefix, print).await?,
     }
     progress.clear();
+    if is_empty && args.from.is_none() {
+        let (client, prefix) = (client(&args.ask)?, &args.prefix);
+        let hint = match timeout(HINT_WAIT_MAX, has_other_kind(&client, &args)).await {
+            Ok(true) if args.consistent => ", but shared ones have it: leave out --consistent",
+            Ok(true) => ", but consistent ones have it: add --consistent",
+            _ => "",
+        };
+        let kind = if args.consistent {
+            "consistent"
+        } else {
+            "shared"
+        };
+        let line = format!("dui: no {kind} entry has the prefix '{prefix}'{hint}");
+        stderr::write(Text::line(line).as_str());
+    }
     Ok(())
+}
+
+async fn has_other_kind(client: &Client, args: &ExportArgs) -> bool {
+    let count = match args.consistent {
+        // The nodes have shared entries of their own.
+        true if !is_meant(&args.prefix, OF_NODES) && OF_NODES.starts_with(&args.prefix) => {
+            return false;
+        }
+        true => client.count_shared(&args.prefix).await,
+        false => client.count_consistent(&args.prefix, true).await,
+    };
+    count.is_ok_and(|it| it.count > 0)
 }
 
 /// An entry gets the time to live that it had left when the backup was made.
@@ -141,7 +173,7 @@ async fn shared(
     mut print: impl FnMut(Exported) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let mut entries = client.entries(prefix);
-    while let Some(entry) = entries.next().await? {
+    while let Some(entry) = patiently(async || entries.next().await).await? {
         if is_meant(prefix, &entry.key) {
             print(Exported {
                 key: Key::Text(entry.key),
@@ -166,14 +198,15 @@ async fn consistent(
     let (mut revision, mut limit, mut leases) = (0, 1, BTreeMap::new());
     loop {
         let request = json!({"key": from, "range_end": end, "revision": revision, "limit": limit});
-        let page: Answer = match client.gateway("kv/range", &request).await {
-            // etcd's API limits only the number of entries, so a page can be too large to receive.
-            Err(Error::NotUnderstood { .. } | Error::Timeout { .. }) if limit > 1 => {
-                limit = 1;
-                continue;
-            }
-            page => page?,
-        };
+        let page: Answer =
+            match patiently(async || client.gateway("kv/range", &request).await).await {
+                // etcd's API limits only the number of entries, so a page can be too large to receive.
+                Err(Error::NotUnderstood { .. } | Error::Timeout { .. }) if limit > 1 => {
+                    limit = 1;
+                    continue;
+                }
+                page => page?,
+            };
         if revision == 0 {
             revision = page.header.revision;
         }
@@ -199,7 +232,8 @@ async fn consistent(
 /// The time until a lease ends. A lease that has ended since the export began gets 1 ms.
 async fn time_left_ms(client: &Client, id: i64) -> Result<u64, Error> {
     let request = json!({"ID": id});
-    let lease: Lease = client.gateway("lease/timetolive", &request).await?;
+    let lease: Lease =
+        patiently(async || client.gateway("lease/timetolive", &request).await).await?;
     let seconds = u64::try_from(lease.seconds).unwrap_or_default();
     Ok(seconds.saturating_mul(1_000).max(1))
 }

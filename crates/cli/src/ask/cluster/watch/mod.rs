@@ -4,6 +4,7 @@ mod follow;
 mod handlers;
 mod known_entries;
 mod present;
+mod replay;
 mod source;
 mod told;
 
@@ -23,6 +24,7 @@ use crate::screen::Screen;
 use crate::service::place;
 use crate::text::Text;
 use crate::time::Clock;
+use replay::Replay;
 use source::{Source, filter};
 use told::Seen;
 
@@ -34,6 +36,7 @@ pub(crate) async fn watch(args: WatchArgs) -> Result<(), Failure> {
     }
     let (members, screen) = (filter(&args).members, Screen::stdout());
     let (client, _) = reach(&args.ask, !args.no_follow).await?;
+    let mut replay = Replay::new(&client, args.rev.is_some() || args.initial);
     let mut source = Source::open(client, &args).await?;
     let mut names = Names::default();
     while let Some(seen) = source.next().await? {
@@ -47,6 +50,10 @@ pub(crate) async fn watch(args: WatchArgs) -> Result<(), Failure> {
                 match &told.event {
                     // A `Reset` lists all members, which the user may not have asked for.
                     WatchEvent::Reset(_) if !members => Text::default(),
+                    WatchEvent::ConsistentChanged(change) => {
+                        let at = replay.time_of(&change.entry, &args.times.clock()).await;
+                        Text::line(format!("{at}  {}", consistent_change(change)))
+                    }
                     event => for_people(event, &names, &args.times.clock()),
                 }
             }
@@ -103,7 +110,6 @@ fn for_people(event: &WatchEvent, names: &Names, clock: &Clock) -> Text {
         }
         WatchEvent::UserEvent(event) => user_event(event, clock),
         WatchEvent::SharedChanged(change) => Text::line(shared_change(change, clock)),
-        WatchEvent::ConsistentChanged(change) => now(&consistent_change(change)),
         WatchEvent::Compacted(from) => now(&format!(
             "compacted  changes before revision {} are missing: read the entries again",
             from.revision

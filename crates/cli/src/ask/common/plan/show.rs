@@ -3,7 +3,7 @@
 
 use std::io;
 
-use super::{Content, Edit, Plan};
+use super::{Content, Edit, Fate, Plan};
 use crate::ask::common::value::shown;
 use crate::failure::Failure;
 use crate::screen::Screen;
@@ -14,25 +14,31 @@ const EDITS_IN_A_WRITE: usize = 256;
 impl Plan {
     pub(crate) fn show(&self, with_values: bool) -> io::Result<()> {
         let screen = Screen::stdout();
-        for edits in self.edits.chunks(EDITS_IN_A_WRITE) {
+        let edits = Vec::from_iter(self.with(Fate::Written));
+        for edits in edits.chunks(EDITS_IN_A_WRITE) {
             screen.print(&edits.iter().map(|it| it.text(with_values)).collect())?;
         }
-        let held = self
-            .held
-            .iter()
-            .map(|it| format!("= {}", dui_api::key_text(&it.key)));
-        screen.print(&held.map(Text::line).collect())?;
-        let count = |mark| self.edits.iter().filter(|it| it.mark() == mark).count();
-        let sum = match ['+', '~', '-'].map(count) {
+        let count = |mark| edits.iter().filter(|it| it.mark() == mark).count();
+        let mut sum = match ['+', '~', '-'].map(count) {
             [0, 0, 0] => "nothing to change".into(),
             [added, changed, removed] => {
                 format!("{added} to add, {changed} to change, {removed} to remove")
             }
         };
-        screen.print(&Text::line(match self.held.len() {
-            0 => sum,
-            held => format!("{sum}; {held} left alone, because of a lease or a lock"),
-        }))
+        for (fate, why) in [
+            (Fate::Held, "of a lease or a lock"),
+            (
+                Fate::Spared,
+                "the import leaves out names that begin with a dot",
+            ),
+        ] {
+            let line = |it: &Edit| Text::line(format!("= {}", dui_api::key_text(&it.key)));
+            screen.print(&self.with(fate).map(line).collect())?;
+            if let count @ 1.. = self.with(fate).count() {
+                sum += &format!("; {count} left alone, because {why}");
+            }
+        }
+        screen.print(&Text::line(sum))
     }
 
     /// Other commands end with success if nobody reads on, but this one has not done its work.

@@ -5,25 +5,18 @@ use std::time::Duration;
 use dui_client::{Client, Code, ReadOptions};
 use tokio::time::timeout;
 
-use crate::text::shell_word;
+use crate::ask::common::scope::Scope;
 
 /// The change is done, so advice is not worth a long wait.
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
-pub(super) fn undo_command(prefix: &str, revision: u64) -> String {
-    match shell_word(prefix) {
-        word if prefix.starts_with('-') => format!("dui revert --to {revision} -- {word}"),
-        word => format!("dui revert {word} --to {revision}"),
-    }
-}
-
 /// Call this after the change. `revision` is the last one before it.
-pub(crate) async fn way_back(client: &Client, prefix: &str, revision: u64) -> String {
+pub(crate) async fn way_back(client: &Client, scope: &Scope, revision: u64) -> String {
     // The size comes first: once it is small, no compaction is still to come.
     let report = timeout(WAIT_MAX, client.health_report()).await;
     let store = report.ok().and_then(|it| it.ok()?.store);
     let then = ReadOptions::default().revision(revision);
-    let read = timeout(WAIT_MAX, client.get_consistent(prefix, &then)).await;
+    let read = timeout(WAIT_MAX, client.get_consistent(&scope.text, &then)).await;
     if matches!(read, Ok(Err(error)) if error.is(Code::Compacted)) {
         return "the history no longer has the old values, so only a backup undoes it".into();
     }
@@ -33,5 +26,5 @@ pub(crate) async fn way_back(client: &Client, prefix: &str, revision: u64) -> St
         }
         false => "",
     };
-    format!("{doubt}to undo it: {}", undo_command(prefix, revision))
+    format!("{doubt}to undo it: {}", scope.revert_command(revision))
 }

@@ -1,5 +1,6 @@
 //! Folder: turns the files below a directory into keys and values.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::Path;
@@ -13,9 +14,13 @@ use crate::ask::common::size::read_value;
 /// What each name counts towards the limit, so that links cannot make a walk endless.
 const NAME_BYTES: usize = 256;
 
-/// Names that begin with a dot are left out, such as `.git`. Any error ends the whole read, because
+/// Names that begin with a dot are left out, such as `.git`, and go into `hidden`. Any error ends the whole read, because
 /// `--sync` would delete the key of a file that was skipped.
-pub(super) fn read(root: &Path, is_consistent: bool) -> Result<Pairs, String> {
+pub(super) fn read(
+    root: &Path,
+    is_consistent: bool,
+    hidden: &mut BTreeSet<String>,
+) -> Result<Pairs, String> {
     let root = root.canonicalize().map_err(|why| why.to_string())?;
     let (mut pairs, mut open, mut bytes) = (Pairs::new(), vec![String::new()], 0);
     while let Some(key) = open.pop() {
@@ -39,9 +44,13 @@ pub(super) fn read(root: &Path, is_consistent: bool) -> Result<Pairs, String> {
         } else if found.file_type().is_dir() {
             for entry in fs::read_dir(&path).map_err(failed)? {
                 let name = entry.map_err(failed)?.file_name();
+                let key = Path::new(&key).join(&name).into_os_string();
                 if !name.as_encoded_bytes().starts_with(b".") {
-                    let key = Path::new(&key).join(name).into_os_string().into_string();
+                    let key = key.into_string();
                     open.push(key.map_err(|it| format!("the name {it:?} is not UTF-8"))?);
+                } else if is_hidden(name.as_encoded_bytes()) {
+                    bytes += NAME_BYTES;
+                    hidden.insert(key.to_string_lossy().into());
                 }
             }
         } else if found.file_type().is_file() {

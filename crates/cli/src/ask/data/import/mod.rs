@@ -3,17 +3,19 @@
 //! `split` finds the records in the file, `record` reads each of them, and `store` writes them in
 //! batches. The import stops at the first record that is not a valid entry.
 //!
-//! A `folder` and a `map` are read `whole` first, and so is each source of `--sync`.
+//! A `folder` and a `map` in some `format` are read `whole` first, and so is each source of `--sync`.
 
 mod arrays;
 mod bounded;
 mod folder;
+mod format;
 mod input;
 mod map;
 mod record;
 mod split;
 mod store;
 mod whole;
+mod yaml;
 
 use std::mem::take;
 
@@ -27,6 +29,7 @@ use crate::args::ImportArgs;
 use crate::ask::common::client::client;
 use crate::ask::common::plan::{Plan, Wanted};
 use crate::ask::common::progress::Progress;
+use crate::ask::common::scope::Scope;
 use crate::failure::Failure;
 use crate::screen::Screen;
 use crate::stderr;
@@ -78,10 +81,14 @@ async fn compare(args: &ImportArgs, store: &Store, losses: &mut Losses) -> Resul
             "the source has no entry, so nothing was changed: to remove all, use \"dui delete --prefix PREFIX --consistent\"",
         ));
     }
-    let (prefix, count) = (args.prefix.as_deref().unwrap_or_default(), wanted.len());
     let plan = match store {
-        Store::Consistent => Plan::new(&client, prefix, wanted, args.sync).await?,
-        Store::Shared(_) => Plan::of_shared(&client, prefix, wanted).await?,
+        Store::Consistent if args.sync => {
+            let scope = Scope::prefix(args.prefix.as_deref().unwrap_or_default());
+            let is_folder = whole::is_folder(&args.file).unwrap_or_default();
+            Plan::new(&client, scope, wanted, is_folder).await?
+        }
+        Store::Consistent => Plan::of_import(&client, wanted).await?,
+        Store::Shared(_) => return Ok(Plan::of_shared(&client, wanted).await?.show(true)?),
     };
     if let Some(key) = plan.blocked() {
         let key = escape(&String::from_utf8_lossy(key));
@@ -89,18 +96,41 @@ async fn compare(args: &ImportArgs, store: &Store, losses: &mut Losses) -> Resul
             "'{key}' has a lease or a lock, so nothing was changed: delete it, or take it out of the source"
         )));
     }
-    if args.dry_run || plan.is_empty() {
-        return Ok(plan.show(true)?);
+    // Values can be secrets, and a sync runs in pipelines that keep their logs.
+    let shown = plan.show(args.dry_run);
+    if plan.is_empty() {
+        return Ok(shown?);
     }
-    let (added, removed) = plan.added_and_removed();
-    if losses.may_be_error && plan.puts().next().is_some() && removed > 2 * (count - added) {
+    if let Some(removal) = plan.mass_removal().filter(|_| !args.allow_mass_removal) {
         return Err(Failure::failed(format!(
-            "the source lacks {removed} of the present keys, and may be an error message, so nothing was changed: check it with --dry-run, and pass it as a file"
+            "this would remove {removal}, so nothing was changed: check the source and the prefix, and if you mean it, add --allow-mass-removal"
         )));
     }
-    // Values can be secrets, and this runs in pipelines that keep their logs.
-    plan.show(false).map_err(Plan::unseen)?;
-    plan.apply(&client, "repeat the command").await
+    let steps = plan.steps(&client, args.dry_run).await?;
+    if args.dry_run {
+        return Ok(shown?);
+    }
+    shown.map_err(Plan::unseen)?;
+    steps.apply(&client, "repeat the command").await
+}
+
+/// Fails if the node would refuse a part of these records. Puts those first that give space, and
+/// returns whether the space is so tight that they must be written singly.
+async fn make_room(
+    client: &Client,
+    args: &ImportArgs,
+    records: &mut [Record],
+) -> Result<bool, Failure> {
+    let wanted = records.iter().map(|it| whole::wanted(it.clone(), args));
+    // A user of etcd may write what it cannot read, and an older node has no history.
+    let Ok(plan) = Plan::of_import(client, wanted.collect()).await else {
+        return Ok(false);
+    };
+    let is_tight = plan.steps(client, false).await?.is_tight();
+    if is_tight {
+        records.sort_by_cached_key(|it| plan.rank(&it.key));
+    }
+    Ok(is_tight)
 }
 
 async fn copy(
@@ -120,8 +150,13 @@ async fn copy(
         progress,
     };
     if args.from <= 1 && whole::is_needed(args).map_err(failed)? {
-        for record in whole::read(args, store, losses)? {
+        let mut records = whole::read(args, store, losses)?;
+        let is_tight = args.consistent && make_room(&batch.client, args, &mut records).await?;
+        for record in records {
             batch.add(NO_LINE, record).await?;
+            if is_tight {
+                batch.write().await?;
+            }
         }
         if !args.consistent {
             stderr::write(

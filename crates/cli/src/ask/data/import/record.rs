@@ -5,7 +5,8 @@
 //! | program | sign | key | value |
 //! |---|---|---|---|
 //! | etcd | `mod_revision` | base64 | base64, missing if empty |
-//! | Consul | `flags` | text | base64 |
+//! | `dui history` | `held` and `revision` | as below | as below |
+//! | Consul | `flags` without `revision` | text | base64 |
 //! | dui | neither | `key` or `key_base64` | `value` or `value_base64` |
 
 use std::collections::BTreeSet;
@@ -16,6 +17,7 @@ use base64::engine::general_purpose::STANDARD;
 use dui::files::text_file::utf8;
 use dui_api::TTL_MAX;
 use dui_client::Binary;
+use dui_client::history::PastVersion;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
@@ -52,7 +54,7 @@ const NAMES_MAX: usize = 16;
 const NAME_CHARS_MAX: usize = 40;
 
 /// An entry to write.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Record {
     pub(super) key: Vec<u8>,
     pub(super) value: Vec<u8>,
@@ -73,8 +75,10 @@ pub(super) struct Losses {
     pub(super) of_consul: bool,
     /// Whether values that may be base64 were taken as text.
     pub(super) has_doubt: bool,
-    /// Whether it is a map from a pipe, as the error message of another program can be.
-    pub(super) may_be_error: bool,
+    /// The names in a directory that begin with a dot.
+    pub(super) hidden: BTreeSet<String>,
+    /// The keys of the lines of a history so far.
+    versions: BTreeSet<Vec<u8>>,
     fields: BTreeSet<String>,
     /// The number of entries that had a lease, but no time to live.
     pub(super) leases: u64,
@@ -95,6 +99,18 @@ impl Losses {
         if !self.fields.is_empty() {
             let names: Vec<_> = self.fields.iter().map(|it| format!("'{it}'")).collect();
             warnings.push(format!("these fields are ignored: {}", names.join(", ")));
+        }
+        if !self.hidden.is_empty() {
+            let names = self.hidden.iter().take(NAMES_MAX);
+            let names = Vec::from_iter(names.map(|it| format!("'{it}'"))).join(", ");
+            let more = if self.hidden.len() > NAMES_MAX {
+                ", …"
+            } else {
+                ""
+            };
+            warnings.push(format!(
+                "names that begin with a dot are left out: {names}{more}"
+            ));
         }
         if self.leases > 0 {
             warnings.push(format!(
@@ -146,6 +162,10 @@ pub(super) fn parse(piece: &Piece, losses: &mut Losses) -> Result<Option<Record>
         }
     };
     let Names(names) = serde_json::from_str(json).map_err(|error| located(&error))?;
+    if is_of_history(&names) {
+        let version = serde_json::from_str(json).map_err(|error| located(&error))?;
+        return of_history(&version, losses).map(Some);
+    }
     let fields = serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_str(json));
     let mut fields: Fields = fields.map_err(|error| match error.path().iter().next() {
         Some(field) => format!("{field}: {}", located(error.inner())),
@@ -184,6 +204,31 @@ pub(super) fn parse(piece: &Piece, losses: &mut Losses) -> Result<Option<Record>
     }))
 }
 
+fn is_of_history(names: &BTreeSet<String>) -> bool {
+    names.contains("held") && names.contains("revision")
+}
+
+/// A history begins with the newest version, so a later line would replace that with an older one.
+fn of_history(version: &PastVersion, losses: &mut Losses) -> Result<Record, String> {
+    let remedy = "keep one line for each key, or use \"dui revert\"";
+    if version.entry.version == 0 {
+        return Err(format!("it is a deletion in a history: {remedy}"));
+    } else if !losses.versions.insert(version.key().into()) {
+        return Err(format!(
+            "it is a second version of its key in a history: {remedy}"
+        ));
+    }
+    losses.leases += u64::from(version.held);
+    let flags = version.flags.as_ref().and_then(|it| it.parse().ok());
+    Ok(Record {
+        key: version.key().into(),
+        value: version.entry.value.as_bytes().into(),
+        expires: version.held,
+        flags: flags.filter(|it| *it != 0),
+        ..Record::default()
+    })
+}
+
 /// `None` if the record could also be one of ours.
 pub(super) fn is_of_consul(piece: &Piece) -> Option<bool> {
     let (Ok(fields), Ok(Names(names))) = (
@@ -192,6 +237,9 @@ pub(super) fn is_of_consul(piece: &Piece) -> Option<bool> {
     ) else {
         return Some(false);
     };
+    if names.contains("revision") {
+        return Some(false);
+    }
     let is_bare = names
         .iter()
         .all(|it| ["key", "value", "flags"].contains(&&**it));
@@ -205,7 +253,9 @@ impl Fields {
         let of_etcd = kind == Kind::EtcdRecord || self.mod_revision.is_some();
         let encoder = match of_etcd {
             true => Some("etcd"),
-            false if self.flags().is_some() => Some("Consul (it has `flags`)"),
+            false if self.flags().is_some() && !self.others.contains("revision") => {
+                Some("Consul (it has `flags`)")
+            }
             false => {
                 (kind == Kind::ConsulRecord).then_some("Consul (others of its array have `flags`)")
             }

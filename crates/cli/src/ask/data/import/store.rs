@@ -13,6 +13,7 @@ use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 use super::record::{Losses, Record};
+use crate::ask::common::patience::{is_busy, patiently};
 use crate::ask::common::size;
 use crate::etcd_json::Lease;
 use crate::failure::Failure;
@@ -115,7 +116,8 @@ async fn write_shared(
         ttl_ms: record.ttl_ms,
         ..Operation::put(String::from_utf8_lossy(&record.key), record.value)
     });
-    let results = client.batch(writes.collect(), options).await;
+    let writes = Vec::from_iter(writes);
+    let results = patiently(async || client.batch(writes.clone(), options).await).await;
     let results = results.map_err(|error| (0, error.into()))?;
     let mut results = results.into_iter().enumerate();
     match results.find_map(|(index, result)| Some((index, result.problem?))) {
@@ -130,6 +132,7 @@ async fn write_consistent(client: &Client, batch: &[Record]) -> Result<(), Stopp
         let next = &batch[done..batch.len().min(done + count_max)];
         match transact(client, next).await {
             Ok(count) => done += count,
+            Err(error) if is_busy(&error) => return Err((done, error.into())),
             // The node's limits are settings, so they may be lower than those of a batch.
             Err(Error::Etcd { code, .. }) if TOO_LARGE.contains(&code) && next.len() > 1 => {
                 count_max = next.len() / 2;
@@ -157,7 +160,7 @@ async fn transact(client: &Client, records: &[Record]) -> Result<usize, Error> {
         .collect();
     let mut has_consul = true;
     if !ops.is_empty() {
-        match client.consul_txn(&ops).await {
+        match patiently(async || client.consul_txn(&ops).await).await {
             Err(Error::Etcd {
                 code: UNIMPLEMENTED,
                 ..
@@ -190,7 +193,8 @@ async fn transact(client: &Client, records: &[Record]) -> Result<usize, Error> {
         puts.push(json!({"request_put": {"key": key, "value": value, "lease": lease}}));
     }
     let count = puts.len();
-    let _: IgnoredAny = client.gateway("kv/txn", &json!({"success": puts})).await?;
+    let request = json!({"success": puts});
+    let _: IgnoredAny = patiently(async || client.gateway("kv/txn", &request).await).await?;
     Ok(count)
 }
 
@@ -205,7 +209,8 @@ fn as_of_consul(record: &Record) -> Option<Value> {
 /// Grants a lease for some seconds, and returns its id. A lease that exists is left as it is.
 async fn grant(client: &Client, (id, seconds): (Option<i64>, u64)) -> Result<i64, Error> {
     let request = json!({"ID": id.unwrap_or_default(), "TTL": seconds});
-    match (client.gateway::<Lease>("lease/grant", &request).await, id) {
+    let granted = patiently(async || client.gateway::<Lease>("lease/grant", &request).await);
+    match (granted.await, id) {
         (Err(Error::Etcd { code: EXISTS, .. }), Some(id)) => Ok(id),
         (granted, _) => Ok(granted?.id),
     }

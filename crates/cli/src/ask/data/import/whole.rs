@@ -13,7 +13,7 @@ use super::input::{SOURCE_BYTES_MAX, open, too_large};
 use super::record::{self, Losses, Record};
 use super::split::Pieces;
 use super::store::Store;
-use super::{folder, map};
+use super::{folder, format};
 use crate::args::ImportArgs;
 use crate::ask::common::plan::Content;
 use crate::failure::Failure;
@@ -21,7 +21,18 @@ use crate::text::escape;
 
 /// Only an export can be written while it is read.
 pub(super) fn is_needed(args: &ImportArgs) -> io::Result<bool> {
-    Ok(args.prefix.is_some() || is_folder(&args.file)? || is_yaml(&args.file))
+    Ok(args.prefix.is_some() || is_folder(&args.file)? || is_map(args))
+}
+
+/// Whether a file is a map, unless it begins as an export does.
+fn is_map(args: &ImportArgs) -> bool {
+    match args.file.extension().and_then(|it| it.to_str()) {
+        _ if args.format.is_some() => true,
+        Some("jsonl") => false,
+        Some("json") => args.prefix.is_some(),
+        _ if args.prefix.is_some() => true,
+        _ => format::named(&args.file).is_some() || format::refusal(&args.file).is_some(),
+    }
 }
 
 pub(super) fn read(
@@ -47,6 +58,7 @@ pub(super) fn wanted(record: Record, args: &ImportArgs) -> (Vec<u8>, Content) {
             value: record.value,
             flags,
             is_held,
+            ..Content::default()
         },
     )
 }
@@ -60,7 +72,7 @@ fn records(args: &ImportArgs, store: &Store, losses: &mut Losses) -> Result<Vec<
         ));
     }
     let pairs = if is_folder(path).map_err(|why| why.to_string())? {
-        folder::read(path, matches!(store, Store::Consistent))?
+        folder::read(path, matches!(store, Store::Consistent), &mut losses.hidden)?
     } else {
         let mut bytes = Vec::new();
         let read =
@@ -69,27 +81,22 @@ fn records(args: &ImportArgs, store: &Store, losses: &mut Losses) -> Result<Vec<
             return Err(too_large());
         }
         let text = dui::files::text_file::utf8(&bytes, 1)?;
-        let start = text.trim_start().chars().next();
-        match start {
-            Some('[') => return of_export(text, args, store, losses),
-            Some('{') if is_export(text) => return of_export(text, args, store, losses),
-            _ if is_yaml(path) => map::of_yaml(text)?,
-            // The same command without `--dry-run` takes it for an export, too.
-            _ if args.prefix.is_none() || path.extension().is_some_and(|it| it == "jsonl") => {
-                return of_export(text, args, store, losses);
-            }
-            Some('{') => map::of_json(text)?,
-            // An error message in place of the JSON could well be valid YAML.
-            Some(_) if path.extension().is_some_and(|it| it == "json") => map::of_json(text)?,
-            _ => map::of_yaml(text)?,
+        let is_map = args.format.is_some() || !is_export(text) && is_map(args);
+        if !is_map {
+            return of_export(text, args, store, losses);
         }
+        format::read(
+            path,
+            args.format,
+            text,
+            is_pipe(path).map_err(|why| why.to_string())?,
+        )?
     };
     if is_open {
         return Err(format!(
             "its names would run into the prefix: use --prefix {prefix}/"
         ));
     }
-    losses.may_be_error = is_pipe(path).map_err(|why| why.to_string())?;
     let mut names = HashSet::new();
     if let Some((name, _)) = pairs.iter().find(|it| !names.insert(&it.0)) {
         return Err(format!("the name '{name}' comes twice"));
@@ -140,8 +147,11 @@ fn of_export(
     }
 }
 
-/// Whether the first object is a record, or an answer of etcd.
+/// Whether it begins with a list of objects, a record, or an answer of etcd.
 fn is_export(text: &str) -> bool {
+    if let Some(items) = text.trim_start().strip_prefix('[') {
+        return items.trim_start().starts_with(['{', ']']);
+    }
     let mut objects =
         serde_json::Deserializer::from_str(text).into_iter::<BTreeMap<String, &RawValue>>();
     let Some(Ok(first)) = objects.next() else {
@@ -155,15 +165,10 @@ fn is_export(text: &str) -> bool {
             .is_some_and(|it| it.get().contains("\"cluster_id\""))
 }
 
-fn is_folder(path: &Path) -> io::Result<bool> {
+pub(super) fn is_folder(path: &Path) -> io::Result<bool> {
     Ok(path != "-" && path.metadata()?.file_type().is_dir())
 }
 
 fn is_pipe(path: &Path) -> io::Result<bool> {
-    Ok(path == "-" || path.metadata()?.file_type().is_fifo())
-}
-
-fn is_yaml(path: &Path) -> bool {
-    path.extension()
-        .is_some_and(|it| it.eq_ignore_ascii_case("yaml") || it.eq_ignore_ascii_case("yml"))
+    Ok(path == "-" || path == "/dev/stdin" || path.metadata()?.file_type().is_fifo())
 }
