@@ -9,7 +9,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dui_client::{Code, HeldLock, LockPlace, LockQueue, Revision, parse_duration, rfc3339};
 use dui_kv::{Compare, DeleteRangeRequest, Operation, RequestOp, TxnRequest};
-use dui_node::Priority;
 use dui_node::service::{Error, Looked, Queue, Queues, Round, Shown, Wanted, is_stray, lock_key};
 use serde::Deserialize;
 use tokio::time::timeout;
@@ -89,9 +88,9 @@ pub(super) async fn take(
     let standing = permit.wait_for(timeout(time, waiting)).await;
     if standing.is_err() {
         // The client would become a holder that releases nothing. If the managers refuse this
-        // deletion, they have seen the loss of the right too, and remove the place.
-        let urgent = app.clone().with_priority(Priority::Urgent);
-        let _ = leave(&urgent, name.clone(), wanted.lease, Once(None)).await;
+        // withdrawal, they have seen the loss of the right too, and remove the place.
+        let slots = wanted.slots.max(1) as usize;
+        let _ = Box::pin(service.withdraw(wanted.name, wanted.lease, slots)).await;
     }
     let standing = match standing? {
         Ok(Ok(standing)) if standing.is_held => standing,

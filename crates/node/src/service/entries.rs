@@ -15,6 +15,7 @@ use super::decode::{self, Shape, malformed};
 use super::error::Error;
 use super::forward::link::WINDOW_BYTES;
 use super::forward::method::Method;
+use super::lock::queue::place_taken_by;
 use super::reply::Reply;
 use super::rights::judge::grant_in;
 use super::route::{Call, Effect, Needs, Plan};
@@ -403,7 +404,14 @@ impl Call for Write {
                 if let Some(txn) = txn_in(&change) {
                     service.copy()?.visits(txn)?;
                 }
-                service.write_permitted(change).await?
+                match txn_in(&change).and_then(place_taken_by) {
+                    None => service.write_permitted(change).await?,
+                    Some(key) => {
+                        let (arrivals, taking) =
+                            (&service.state().arrivals, service.write_permitted(change));
+                        Box::pin(arrivals.arrive(key, taking)).await?.0
+                    }
+                }
             }
         };
         Ok(Reply::local(response, header))

@@ -12,6 +12,7 @@ use tokio::sync::{Semaphore, watch};
 use super::forward::links::Links;
 use super::forward::ways::Ways;
 use super::gathering::Gatherings;
+use super::lock::arrivals::Arrivals;
 use super::lock::order::Orders;
 use super::rights::passwords::Passwords;
 use super::rights::rules::Rules;
@@ -38,6 +39,7 @@ pub(crate) struct State {
     pub(super) openings: Semaphore,
     pub(super) gatherings: Gatherings,
     pub(super) orders: Orders,
+    pub(super) arrivals: Arrivals,
     pub(super) links: Links,
     pub(super) urgent_bytes: Allowance,
     pub(crate) ways: Arc<Ways>,
@@ -71,6 +73,7 @@ impl State {
             openings: Semaphore::new(OPENINGS_MAX),
             gatherings: Gatherings::default(),
             orders: Orders::default(),
+            arrivals: Arrivals::default(),
             links: Links::new(managers.replica.clone(), rpc, ways.clone()),
             urgent_bytes: Allowance::new(URGENT_LINK_BYTES_MAX),
             ways,

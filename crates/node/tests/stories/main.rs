@@ -19,3 +19,4 @@ mod service;
 mod shared;
 mod stuck;
 mod town;
+mod withdrawals;

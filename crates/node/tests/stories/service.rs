@@ -18,10 +18,10 @@ use tokio::time::timeout;
 use crate::agreement::{agree, id, until};
 use crate::town::{PATIENCE, Town};
 
-const LONG: Duration = Duration::from_secs(600);
+pub(crate) const LONG: Duration = Duration::from_secs(600);
 
 /// Starts these managers and a worker. The leader comes first, and the worker last.
-async fn cluster<const N: usize>(managers: [&str; N]) -> (Vec<Node>, Vec<Service>) {
+pub(crate) async fn cluster<const N: usize>(managers: [&str; N]) -> (Vec<Node>, Vec<Service>) {
     let town = Town::new();
     let mut nodes = Vec::from(town.of(managers).await);
     let worker = Options {
@@ -45,7 +45,7 @@ async fn cluster<const N: usize>(managers: [&str; N]) -> (Vec<Node>, Vec<Service
     (nodes, services)
 }
 
-async fn soon<T>(future: impl Future<Output = T>) -> T {
+pub(crate) async fn soon<T>(future: impl Future<Output = T>) -> T {
     timeout(PATIENCE, future).await.unwrap()
 }
 
@@ -67,7 +67,7 @@ fn puts(keys: impl IntoIterator<Item = String>) -> TxnRequest {
     }
 }
 
-async fn queue_has(service: &Service, count: u64) {
+pub(crate) async fn queue_has(service: &Service, count: u64) {
     until("the queue has its length", async || {
         let queues = service.queues().await.unwrap().queues;
         (queues.iter().map(|it| it.count).sum::<u64>() == count).then_some(())

@@ -1,5 +1,6 @@
 //! Lock: locks and elections. Both are queues, in which the client that has waited longest is next.
 
+pub(super) mod arrivals;
 pub(super) mod election;
 pub(super) mod held_lock;
 pub mod holding;
@@ -9,3 +10,4 @@ pub(super) mod queue;
 mod reading;
 pub(super) mod rounds;
 pub(super) mod shown;
+mod withdrawal;

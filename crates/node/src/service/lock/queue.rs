@@ -16,13 +16,14 @@ use std::time::Duration;
 use dui_flow::priority::Priority;
 use dui_kv::{
     Body, Change, Compare, CompareResult, CompareTarget, DeleteRangeRequest, FilterType, Keys,
-    LeaseGrantRequest, LeaseRevokeRequest, Level, Operand, Operation, PutRequest, RangeRequest,
-    Record, RequestOp, Response, Store, TxnRequest, WatchCreateRequest,
+    LeaseGrantRequest, Level, Operand, Operation, PutRequest, RangeRequest, Record, RequestOp,
+    Response, Store, TxnRequest, WatchCreateRequest,
 };
 use prost::Message;
 use tokio::time::{Instant, timeout};
 
 use super::order::{Order, places};
+use super::withdrawal::{Taken, Waiter};
 use crate::service::access::Service;
 use crate::service::error::{Error, Limit};
 
@@ -114,7 +115,8 @@ impl Place {
     /// revision at which the client was at the front. The revision is `None` if the client's key
     /// was deleted during the wait.
     ///
-    /// If the client stops waiting, its key is deleted. If the wait fails with an error, the key
+    /// If the client stops waiting, its key is [withdrawn](super::withdrawal).
+    /// If the wait fails with an error, the key
     /// stays, so the client keeps its position when the request is retried.
     ///
     /// If `lease` is 0, this function creates a lease for the client. In this case an error also
@@ -126,88 +128,64 @@ impl Place {
         value: &[u8],
     ) -> Result<(Self, Option<i64>), Error> {
         service.permit_queue(&service.copy()?, &name, Level::Write)?;
+        let first = |(turn, revision)| (turn == Turn::First).then_some(revision);
         if lease != 0 {
-            let (place, taken) = Self::take(service, name, lease, value).await?;
-            let mut leaving = Leaving::new(service, Change::Txn(place.withdrawal(taken)));
-            let first = place.first(service).await;
-            leaving.stay();
-            return Ok((place, first?));
+            let place = Self::new(name, lease);
+            let (key, taking) = (place.key.clone(), place.take(service, value));
+            let (place, waiter) = Waiter::arrive(service, key, 1, taking).await?;
+            let waited = waiter.wait_to_the_end(&place).await?;
+            return Ok((place, first(waited)));
         }
         let id = service.new_lease()?;
-        let mut leaving = Leaving::new(service, Change::Revoke(LeaseRevokeRequest { id }));
+        let mut unused = Unused(service, Some(id));
         let grant = LeaseGrantRequest { id, ttl: TTL_S };
         service.write_here(Change::Grant(grant)).await?;
-        let (place, _) = Self::take(service, name, id, value).await?;
-        let first = renewed(service, id, place.first(service)).await?;
-        if first.is_some() {
-            leaving.stay();
-        }
+        let (place, _) = Self::new(name, id).take(service, value).await?;
+        let first = first(renewed(service, id, place.wait(service, 1, Duration::MAX)).await?);
+        unused.1.take_if(|_| first.is_some());
         Ok((place, first))
     }
 
-    /// Returns the queue entry for `lease`. If there is no such entry, adds one at the end of the
-    /// queue.
+    /// Finds this place in its queue, or adds it at the end.
     ///
     /// An existing entry keeps its value, because this request might be a delayed duplicate. The
     /// client might have announced a newer value in the meantime.
     pub(super) async fn keep(
+        self,
         service: &Service,
-        name: Vec<u8>,
-        lease: i64,
         value: &[u8],
-    ) -> Result<Self, Error> {
-        let place = Self::new(name, lease);
+    ) -> Result<(Self, Taken), Error> {
         let store = service.consistent.read().await?;
-        service.permit_queue(&store, &place.name, Level::Write)?;
-        let held = place.held(&store).map(created);
+        service.permit_queue(&store, &self.name, Level::Write)?;
+        let held = self.held(&store).map(|it| (created(it), it.mod_revision()));
         drop(store);
-        if let Some(revision) = held {
-            return Ok(Self { revision, ..place });
-        }
-        let (place, _) = Self::take(service, place.name, lease, value).await?;
-        Ok(place)
+        let Some((revision, written)) = held else {
+            return self.take(service, value).await;
+        };
+        let taken = Taken {
+            written,
+            created_in: None,
+        };
+        Ok((Self { revision, ..self }, taken))
     }
 
     /// Writes the client's key, which adds the client to the queue if it is not there yet.
-    /// Returns the `Place` and the revision of this write.
-    async fn take(
-        service: &Service,
-        name: Vec<u8>,
-        lease: i64,
-        value: &[u8],
-    ) -> Result<(Self, i64), Error> {
-        let mut place = Self::new(name, lease);
-        let taken = service.write_here(Change::Txn(place.taking(value))).await?;
-        let revision = taken.revision;
-        place.revision = match held_already(taken) {
-            Some(held) => held.fields().create_revision,
-            None => revision,
+    async fn take(self, service: &Service, value: &[u8]) -> Result<(Self, Taken), Error> {
+        let term = service.header(0)?.raft_term;
+        let response = service.write_here(Change::Txn(self.taking(value))).await?;
+        let written = response.revision;
+        let revision = held_already(response).map_or(written, |held| created(&held));
+        let taken = Taken {
+            written,
+            created_in: (revision == written).then_some(term),
         };
-        Ok((place, revision))
-    }
-
-    async fn first(&self, service: &Service) -> Result<Option<i64>, Error> {
-        let (turn, revision) = self.wait(service, 1, Duration::MAX).await?;
-        Ok((turn == Turn::First).then_some(revision))
+        Ok((Self { revision, ..self }, taken))
     }
 
     /// Waits until the client holds one of the lock's slots, or until its key is deleted.
     /// Returns the client's state, and the revision at which this state was read. If the
-    /// timeout `time` expires first, the state is [`Turn::Behind`]. A client that loses its right
-    /// while it waits also loses its place, or it would become a holder that releases nothing.
+    /// timeout `time` expires first, the state is [`Turn::Behind`].
     pub(super) async fn wait(
-        &self,
-        service: &Service,
-        slots: usize,
-        time: Duration,
-    ) -> Result<(Turn, i64), Error> {
-        let mut waiter = Waiter(service, Some(self));
-        let waited = self.wait_permitted(service, slots, time).await;
-        waiter.1.take_if(|_| matches!(waited, Ok((Turn::First, _))));
-        waited
-    }
-
-    async fn wait_permitted(
         &self,
         service: &Service,
         slots: usize,
@@ -256,7 +234,7 @@ impl Place {
         }
     }
 
-    fn new(name: Vec<u8>, lease: i64) -> Self {
+    pub(super) fn new(name: Vec<u8>, lease: i64) -> Self {
         Self {
             key: [&name[..], end_of_key(lease).as_bytes()].concat(),
             name,
@@ -298,7 +276,7 @@ impl Place {
         })
     }
 
-    fn deletion(&self) -> Operation {
+    pub(super) fn deletion(&self) -> Operation {
         Operation::Delete(DeleteRangeRequest {
             key: self.key.clone(),
             ..DeleteRangeRequest::default()
@@ -306,7 +284,7 @@ impl Place {
     }
 
     /// Creates a transaction that adds the client to the queue. The transaction writes the key even
-    /// if the key already exists. This write changes the key's `mod_revision`. `withdrawal` deletes
+    /// if the key already exists. This write changes the key's `mod_revision`. A withdrawal deletes
     /// the key only if `mod_revision` is unchanged. So if an earlier call of the same client is
     /// cancelled, the key stays.
     fn taking(&self, value: &[u8]) -> TxnRequest {
@@ -317,100 +295,55 @@ impl Place {
         }
     }
 
-    /// Creates a transaction that deletes the client's key. The transaction does nothing if
-    /// a later call of the same client has written the key again. `taken` is the revision
-    /// that [`Self::take`] returned.
-    fn withdrawal(&self, taken: i64) -> TxnRequest {
-        let (target, operand) = (CompareTarget::Mod, Operand::ModRevision(taken));
-        only_if(self.equals(target, operand), self.deletion())
-    }
-
     /// Creates a transaction that runs the operation `then` only if the client's key still
     /// has the creation revision `self.revision`.
     fn while_held(&self, then: Operation) -> TxnRequest {
-        only_if(self.condition(), then)
+        TxnRequest {
+            compare: vec![self.condition()],
+            success: vec![operation(then)],
+            failure: Vec::new(),
+        }
     }
 
     pub(super) fn condition(&self) -> Compare {
-        self.equals(
-            CompareTarget::Create,
-            Operand::CreateRevision(self.revision),
-        )
-    }
-
-    fn equals(&self, target: CompareTarget, operand: Operand) -> Compare {
-        Compare {
-            result: CompareResult::Equal.into(),
-            target: target.into(),
-            key: self.key.clone(),
-            operand: Some(operand),
-            ..Compare::default()
-        }
+        let created = Operand::CreateRevision(self.revision);
+        equals(&self.key, CompareTarget::Create, created)
     }
 }
 
-fn only_if(condition: Compare, then: Operation) -> TxnRequest {
-    TxnRequest {
-        compare: vec![condition],
-        success: vec![operation(then)],
-        failure: Vec::new(),
+pub(super) fn equals(key: &[u8], target: CompareTarget, operand: Operand) -> Compare {
+    Compare {
+        result: CompareResult::Equal.into(),
+        target: target.into(),
+        key: key.into(),
+        operand: Some(operand),
+        ..Compare::default()
     }
 }
 
-/// A guard that removes a client from the queue when the guard is dropped. The guard is
-/// dropped when the client disconnects. A disconnected client must not get the lock.
-struct Leaving<'a> {
-    service: &'a Service,
-    /// The change that removes the client from the queue.
-    by: Option<Change>,
+/// The key of the place that `txn` creates if it is missing, as etcd's client library does.
+pub(in crate::service) fn place_taken_by(txn: &TxnRequest) -> Option<Vec<u8>> {
+    let Some(Operation::Put(put)) = &txn.success.first()?.request else {
+        return None;
+    };
+    let is_place = put.lease != 0
+        && txn.compare.iter().any(|it| it.key == put.key)
+        && put.key.ends_with(end_of_key(put.lease).as_bytes());
+    is_place.then(|| put.key.clone())
 }
 
-impl<'a> Leaving<'a> {
-    fn new(service: &'a Service, by: Change) -> Self {
-        Self {
-            service,
-            by: Some(by),
-        }
-    }
+/// A guard that revokes a lease which the node has created for a client, unless the client hears
+/// of it.
+struct Unused<'a>(&'a Service, Option<i64>);
 
-    /// Disarms the guard, so that the client stays in the queue.
-    fn stay(&mut self) {
-        self.by = None;
-    }
-}
-
-impl Drop for Leaving<'_> {
+impl Drop for Unused<'_> {
     fn drop(&mut self) {
-        if let Some(change) = self.by.take() {
-            // Another node may be the leader now. Others wait for this.
-            let service = self.service.as_node().with_priority(Priority::Urgent);
-            self.service.state().runtime.spawn(async move {
-                // Ignore an error. If there is no leader, the client's key is deleted later, when
-                // its lease expires.
-                while let Err(Error::Limited(Limit::Turn, _)) = service.write(change.clone()).await
-                {
-                }
+        if let Some(id) = self.1 {
+            // Another node may be the leader now. After another error, the lease expires.
+            let service = self.0.as_node();
+            self.0.state().runtime.spawn(async move {
+                while let Err(Error::Limited(Limit::Turn, _)) = service.revoke(id).await {}
             });
-        }
-    }
-}
-
-/// A guard that removes a place if its client has lost the right to it. The client's node may have
-/// noticed that first, and have cancelled the request.
-struct Waiter<'a>(&'a Service, Option<&'a Place>);
-
-impl Drop for Waiter<'_> {
-    fn drop(&mut self) {
-        if let Self(service, Some(place)) = *self
-            && let Ok(store) = service.copy()
-            && service
-                .permit_queue(&store, &place.name, Level::Write)
-                .is_err()
-        {
-            drop(Leaving::new(
-                service,
-                Change::Txn(place.while_held(place.deletion())),
-            ));
         }
     }
 }
@@ -476,7 +409,7 @@ fn held_already(taken: Response) -> Option<Record> {
     }
 }
 
-fn operation(operation: Operation) -> RequestOp {
+pub(super) fn operation(operation: Operation) -> RequestOp {
     RequestOp {
         request: Some(operation),
     }
@@ -637,7 +570,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_that_ends_leaves_the_place_to_the_next_one_of_its_client() {
+    fn a_second_call_keeps_the_place_and_writes_its_key_again() {
         let mut store = Store::default();
         let places = queue(&mut store);
         let place = &places[7];
@@ -646,12 +579,9 @@ mod tests {
         let revision = taken.revision;
         let held = held_already(taken).unwrap();
         assert_eq!(held.fields().create_revision, place.revision);
-
-        let earlier = place.withdrawal(place.revision);
-        apply(&mut store, Change::Txn(earlier));
+        // A withdrawal of the earlier call sees that.
+        assert!(revision > place.revision);
+        assert_eq!(place.held(&store).unwrap().mod_revision(), revision);
         assert_eq!(waits_for(place, &places, &store), Some(6));
-        let later = place.withdrawal(revision);
-        apply(&mut store, Change::Txn(later));
-        assert_eq!(turn(place, &store, 1), Turn::Lost);
     }
 }

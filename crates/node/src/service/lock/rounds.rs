@@ -14,6 +14,7 @@ use prost::Message;
 
 use super::order::Order;
 use super::queue::{Place, Turn, is_stray};
+use super::withdrawal::Waiter;
 use crate::service::access::Service;
 use crate::service::error::Error;
 use crate::service::forward::method::Method;
@@ -110,11 +111,13 @@ impl Call for Wanted {
     }
 
     async fn run(self, service: &Service) -> Result<Round, Error> {
-        let place = Place::keep(service, self.name, self.lease, &self.value).await?;
         let slots = self.slots.max(1) as usize;
+        let place = Place::new(self.name, self.lease);
+        let (key, keeping) = (place.key.clone(), place.keep(service, &self.value));
+        let (place, waiter) = Waiter::arrive(service, key, slots, keeping).await?;
         let time = Duration::from_millis(self.wait_ms);
         let order = service.state().orders.share(&place.name);
-        let (turn, _) = place.wait(service, slots, time).await?;
+        let (turn, _) = waiter.wait(&place, slots, time).await?;
         let holders: Vec<Record> = match turn {
             Turn::Lost => return Err(dui_kv::Error::LeaseNotFound.into()),
             Turn::First => Vec::new(),
