@@ -6,6 +6,7 @@ import asyncio
 import json
 import os
 import pathlib
+import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -16,7 +17,7 @@ import pytest
 from cluster import eventually
 from dui.lock import may_pass
 from dui.waiting import now
-from impostor import Impostor
+from impostor import Impostor, as_node
 
 
 def served(request: Callable[[], Any]) -> Any:
@@ -388,3 +389,39 @@ def test_a_backup_can_be_larger_than_any_other_answer(connect: Callable[..., Any
     size = 65 * 2**20
     with Impostor(body=bytes(size)) as node:
         assert len(connect(node.address).backup()) == size
+
+
+def test_a_silent_node_gets_no_more_calls_than_the_limit_and_releases_pass_them() -> None:
+    go_on = threading.Event()
+
+    def respond(method, path, body):
+        if path.startswith("/v1/members"):
+            go_on.wait(30)
+        return as_node(method, path, body, ttl_s=60)
+
+    def asked(node):
+        return sum(path.startswith("/v1/members") for _, path, _, _ in list(node.requests))
+
+    async def timeouts(node) -> None:
+        async with dui.AsyncClient(node.address, timeout=1) as client:
+            ends = await asyncio.gather(*(client.members() for _ in range(400)), return_exceptions=True)
+        assert all(isinstance(it, dui.Error) and it.may_pass for it in ends)
+        # The first calls may have passed their turns on.
+        assert asked(node) <= 2 * 64
+
+    async def release(node) -> None:
+        async with dui.AsyncClient(node.address, timeout=60) as client:
+            lock = await client.lock("a")
+            calls = asyncio.gather(*(client.members() for _ in range(100)), return_exceptions=True)
+            await asyncio.to_thread(eventually, "all turns are taken", lambda: asked(node) >= 64)
+            await lock.release()
+            assert asked(node) == 64
+            go_on.set()
+            await calls
+
+    try:
+        for story in timeouts, release:
+            with Impostor(respond=respond) as node:
+                asyncio.run(story(node))
+    finally:
+        go_on.set()

@@ -177,3 +177,29 @@ def test_once_asks_for_an_upgrade_of_an_older_node(either: Either) -> None:
 
     with Impostor(respond=older) as node, pytest.raises(dui.Problem, match="upgrade"):
         either.wait(either.connect(node.address).once("a", 1, print))
+
+
+def test_a_cancellation_during_the_release_waits_for_it() -> None:
+    asked, go_on = threading.Event(), threading.Event()
+
+    def respond(method, path, body):
+        if method == "DELETE":
+            asked.set()
+            go_on.wait(30)
+        return as_node(method, path, body, ttl_s=60)
+
+    async def story(address) -> None:
+        async with dui.AsyncClient(address, tied_leases=False) as client:
+            task = asyncio.create_task(client.lead("a", lambda _: None))
+            await asyncio.to_thread(asked.wait)
+            task.cancel()
+            for _ in range(100):
+                await asyncio.sleep(0)
+            has_returned = task.done()
+            go_on.set()
+            with pytest.raises(asyncio.CancelledError):
+                await task
+            assert not has_returned
+
+    with Impostor(respond=respond) as node:
+        asyncio.run(story(node.address))

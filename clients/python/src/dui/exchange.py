@@ -59,6 +59,8 @@ class Call:
     has_id: bool = False
     # Whether the node delays its answer on purpose. Such a call does not count as a short request.
     waits: bool = False
+    # Whether it renews or ends a lease. Such calls take turns only among themselves.
+    is_urgent: bool = False
     # Whether the caller tries again itself. Then a failure only turns the client to the next node.
     is_single: bool = False
     # The time at which the call ends, with all its tries.
@@ -90,18 +92,25 @@ class Exchange:
         """Sends a call. Returns the result of `receive` for the answer."""
         pool, ticket, request_id = self._pool.get(), Signal(), None
         scope = call.scope or pool.process.scope()
+        turns = pool.urgent_turns if call.is_urgent else pool.turns
+        # The calls before it may have to try each node.
+        patience, is_answered = call.timeout * self.nodes.count, False
         try:
-            if not call.waits:
-                await pool.turns.admit(ticket, scope, call.timeout, call.until)
+            if not call.waits and not await turns.admit(ticket, scope, patience, call.until):
+                raise Timeout(self.nodes.current, "the time that this call has waited for its turn")
             if call.has_id:
                 request_id = self._request_ids.take()
                 call = replace(call, headers={**call.headers, REQUEST_ID: str(request_id)})
             answer = await self._try_nodes(call, scope, receive)
-            if not call.waits:
-                pool.turns.answered = now()
+            is_answered = True
             return answer
+        except Problem as problem:
+            is_answered = not problem.may_pass
+            raise
         finally:
-            pool.turns.leave(ticket)
+            if is_answered and not call.waits:
+                turns.answered = now()
+            turns.leave(ticket)
             if request_id and not pool.process.is_inherited:
                 self._request_ids.give_back(request_id)
 

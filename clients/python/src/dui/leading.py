@@ -7,6 +7,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from .asking import Asking
+from .calling import to_its_end
 from .errors import Closed, Error, NotUnderstood, Problem
 from .keeper import Keeper
 from .lease import is_unknown
@@ -14,7 +15,7 @@ from .lock import Leadership
 from .nodes import pause
 from .paths import escape
 from .reports import LOG
-from .signals import now
+from .signals import Signal, now
 from .waiter import Waiter
 from .work import Stop, run
 
@@ -77,9 +78,9 @@ class Leading:
             leadership._kept.give_up()
             raise
         except BaseException:
-            await leadership._leave()
+            await self._leave(leadership)
             raise
-        await leadership._leave()
+        await self._leave(leadership)
         if failure is None or now() - began > STEADY_S:
             self._failures = 0
         if failure is None:
@@ -89,6 +90,10 @@ class Leading:
         text = "the work under %s has failed, and this client stands again in %.1f s: %r"
         LOG.warning(text, self._what, seconds, failure, exc_info=failure)
         return seconds
+
+    async def _leave(self, leadership: Leadership) -> None:
+        """A cancellation waits for the release, because the program may end after it."""
+        await to_its_end(self._api._runtime, leadership._leave(), Signal(), lambda: None)
 
     def _note(self, error: Error | None) -> None:
         if error and not self._is_in_outage:

@@ -139,7 +139,7 @@ class Kept:
             self.renewed(body.asked)
 
         await self._keeper.exchange.ask(
-            Call("PUT", self.path, self._keeper.try_s, True, until=until, scope=scope), note
+            Call("PUT", self.path, self._keeper.try_s, True, is_urgent=True, until=until, scope=scope), note
         )
 
     def give_up(self) -> bool:
@@ -194,7 +194,9 @@ class Kept:
         # The end of the client does not interrupt this.
         scope, count = Scope(self._process), exchange.nodes.count
         timeout = min(ATTEMPT_S_MAX, (until - now()) / 2) if count > 1 else limit
-        call = Call("DELETE", self.path, timeout, True, has_id=True, is_single=True, until=until, scope=scope)
+        call = Call(
+            "DELETE", self.path, timeout, True, has_id=True, is_urgent=True, is_single=True, until=until, scope=scope
+        )
         errors: list[Error] = []
         while True:
             try:

@@ -22,6 +22,7 @@ class Pool:
     def __init__(self, process: Process) -> None:
         self.process = process
         self.turns = Turns(process, REQUESTS_MAX)
+        self.urgent_turns = Turns(process, REQUESTS_MAX)
         # Reentrant, because a signal handler or the garbage collector can end a request.
         self._mutex = threading.RLock()
         # For each node: its idle connections with the times at which they expire, the oldest first.

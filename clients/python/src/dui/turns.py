@@ -13,18 +13,18 @@ class Turns:
     def __init__(self, process: Process, at_once: int) -> None:
         self._process = process
         self._at_once = at_once
-        # When a node last carried out such a request.
+        # When a node last answered such a request.
         self.answered = 0.0
         # Reentrant, because a signal handler or the garbage collector can end a request.
         self._mutex = threading.RLock()
         self._admitted: set[Signal] = set()
         self._queue: OrderedDict[Signal, None] = OrderedDict()
 
-    async def admit(self, ticket: Signal, scope: Scope, patience: float, until: float) -> None:
-        """Waits until a request may begin, at most until this time. Always call `leave` afterwards.
+    async def admit(self, ticket: Signal, scope: Scope, patience: float, until: float) -> bool:
+        """Waits until a request may begin, and returns whether it may. Always call `leave` afterwards.
 
-        If no request succeeds for `patience` seconds, this one begins anyway. Otherwise an outage
-        would make it wait for the timeouts of all requests before it.
+        It gives up at `until`, or if no request is answered for `patience` seconds. Otherwise an
+        outage would make it wait for the timeouts of all requests before it.
         """
         scope.check()
         with self._mutex:
@@ -33,6 +33,7 @@ class Turns:
         began = now()
         while not ticket.is_set and now() < (limit := min(max(began, self.answered) + patience, until)):
             await scope.wait(ticket, limit)
+        return ticket.is_set
 
     def leave(self, ticket: Signal) -> None:
         if not self._process.is_inherited:
