@@ -464,8 +464,8 @@ def closed(it: Part) -> None:
 @row("it takes thousands of locks", tied="", spends=True)
 def many(it: Part) -> None:
     leads, count = it.holds(verb="elect"), 10 if it.kind == "command" else it.scene.many
-    # All at once would measure the machine.
-    with ONE_AT_A_TIME if count > 1_000 else contextlib.nullcontext():
+    # All programs at once would measure the machine.
+    with ONE_AT_A_TIME:
         it.send("many", prefix := f"{it.name()}.", count, TTL)
         it.expect("held", prefix, within=120)
         it.scene.outlast(TTL)
