@@ -3,6 +3,7 @@
 import base64
 import json
 import random
+import re
 import ssl
 
 from tests.harness import joined, nodes
@@ -81,6 +82,14 @@ def random_reverts(shop, dice, rounds):
     for _ in range(rounds):
         shop.scribble(dice, 12)
         (revision, then), now = dice.choice(states), shop.state()
-        shop.town.dui(shop.host, "revert", "shop/", "--to", revision, "--yes", env=[f"DUI_TOKEN={shop.town.token}"])
+        revert = "revert", "shop/", "--to", revision, "--yes"
+        while (done := shop.town.attempt(shop.host, *revert, env=[f"DUI_TOKEN={shop.town.token}"])).returncode:
+            assert shop.state() == now, done.stderr
+            if not then and not now[1]:
+                break
+            key = re.search("'(.*)' has a lease or a lock", done.stderr)[1].encode()
+            assert now[1][key][2] and not then[key][2] and now[1][key][:2] != then[key][:2], done.stderr
+            shop.etcd("kv/deleterange", key=encoded(key))
+            now = shop.state()
         states += [now, shop.state()]
         yield reverted(then, now[1]), states[-1][1]

@@ -192,6 +192,9 @@ class Mistakes(Story):
         for words in (*sync, "--allow-mass-removal"), ("import", "--consistent", "--prefix", "shop/"):
             for dry in [], ["--dry-run"]:
                 self.fails("'shop/z3' finds no room.*nothing was changed", self.here, *words, large, *dry)
+        export = file("large.jsonl", "".join(json.dumps({"key": f"z{it}", "value": "v" * 1_000_000}) + "\n"
+                                             for it in range(8)))
+        self.fails("finds no room.*nothing was changed", self.here, "import", "--consistent", export)
         file("three/a", "1"), file("three/b", "v" * 1_600_000)
         self.fails("'shop/b' has 16000.. bytes", self.here, *sync, folder / "three", "--allow-mass-removal")
         self.assertEqual(shop.state()[0], first[0] + 1)
@@ -241,6 +244,12 @@ class Mistakes(Story):
         undo = self.dui("revert", "--key", "shop/limit", *to).split("to undo it: dui")[1]
         self.assertEqual(self.values(), {"shop/limit": "80", "shop/limit_max": "true"})
         self.dui(*shlex.split(undo), "--yes")
+        self.fails("--prefix /", self.here, "revert", "/", *to)
+        self.fails("check the name", self.here, "revert", "shpo/", *to)
+        shop.ask("PUT", "/v1/consistent/lone", b"1")
+        before = shop.state()[0]
+        shop.ask("PUT", "/v1/consistent/lone", b"2")
+        self.assertIn("dui revert --key lone --to", self.dui("revert", "lone", "--to", before, "--yes"))
         self.dui("compact", compaction)
         for meant in "shop/", "shop/limit":
             self.fails(f"dui revert --key shop/limit --to {old['revision']}", self.here, "revert", meant, *to)

@@ -31,6 +31,11 @@ pub(crate) async fn revert(args: RevertArgs) -> Result<(), Failure> {
             "an empty prefix would revert the keys of every program: name one, such as shop/",
         ));
     }
+    if args.either.as_deref() == Some("/") {
+        return Err(Failure::usage(
+            "/ is what \"$NAME/\" gives for an empty variable, and Kubernetes keeps its keys there: if you mean it, write --prefix /",
+        ));
+    }
     let (client, screen) = (client(&args.ask)?, Screen::stdout());
     let backup = args.from.as_deref().map(contents).transpose()?;
     let past = backup
@@ -62,10 +67,17 @@ pub(crate) async fn revert(args: RevertArgs) -> Result<(), Failure> {
     }
     let lacks_flags = wanted.values().any(|it| it.flags.is_none());
     let entries = if count == 1 { "entry" } else { "entries" };
-    let plan = Plan::new(&client, scope.clone(), wanted, false).await?;
-    if args.either.is_some() {
-        check_meaning(&plan, &scope.text)?;
+    let mut plan = Plan::new(&client, scope.clone(), wanted, false).await?;
+    if plan.is_void() {
+        return Err(Failure::failed(format!(
+            "{name} has no entry now, and had none at revision {revision}, so nothing was changed: check the name"
+        )));
     }
+    if args.either.is_some() && check_meaning(&plan, &scope.text)? {
+        // The line that undoes this must not reach further either.
+        plan.narrow_to_key();
+    }
+    plan.check_unheld("revert the other keys with --key")?;
     let shown = screen.print(&Text::line(format!(
         "{name} had {count} {entries} at revision {revision}{source}"
     )));
@@ -108,14 +120,15 @@ pub(crate) async fn revert(args: RevertArgs) -> Result<(), Failure> {
 }
 
 /// Refuses a plan that changes more than `text` may have meant: one key, or the folder of that name.
-fn check_meaning(plan: &Plan, text: &str) -> Result<(), Failure> {
+/// Returns whether it is one key.
+fn check_meaning(plan: &Plan, text: &str) -> Result<bool, Failure> {
     let is_key = !text.ends_with('/') && plan.rank(text.as_bytes()).is_some();
     let is_open = text.ends_with(char::is_alphanumeric);
     let Some(other) = plan.changed_keys().find(|key| match key.get(text.len()) {
         Some(next) => is_key || is_open && *next != b'/',
         None => false,
     }) else {
-        return Ok(());
+        return Ok(is_key);
     };
     let (other, word) = (dui_api::key_text(other), shell_word(text));
     Err(Failure::usage(escape(&format!(

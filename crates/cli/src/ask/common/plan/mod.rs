@@ -173,10 +173,26 @@ impl Plan {
             .filter_map(|it| Some((&*it.key, it.new.as_ref()?)))
     }
 
-    /// A key that cannot get its wanted value, because a program holds it now.
-    pub(crate) fn blocked(&self) -> Option<&[u8]> {
+    /// Fails if a key cannot get its wanted value, because a program holds it now.
+    pub(crate) fn check_unheld(&self, other_remedy: &str) -> Result<(), Failure> {
         let is_wanted = |it: &&Edit| it.new.as_ref().is_some_and(|it| !it.is_held);
-        self.with(Fate::Held).find(is_wanted).map(|it| &*it.key)
+        self.with(Fate::Held).find(is_wanted).map_or(Ok(()), |it| {
+            Err(Failure::failed(format!(
+                "'{}' has a lease or a lock, so nothing was changed: delete it, or {other_remedy}",
+                named(&it.key)
+            )))
+        })
+    }
+
+    /// For a plan that changes only the key with the name of its prefix.
+    pub(crate) fn narrow_to_key(&mut self) {
+        self.keys.retain(|it| it.key == self.scope.text.as_bytes());
+        self.scope.is_prefix = false;
+    }
+
+    /// Whether no key exists or is wanted.
+    pub(crate) fn is_void(&self) -> bool {
+        self.keys.is_empty()
     }
 
     fn with(&self, fate: Fate) -> impl Iterator<Item = &Edit> {

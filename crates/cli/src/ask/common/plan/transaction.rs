@@ -87,8 +87,9 @@ impl Plan {
         };
         let since = since.filter(|_| self.scope.is_prefix && self.keys.len() <= GUARDED_MAX);
         let since = since.filter(|_| fits(self.scope.text.repeat(2).as_bytes()));
-        let equal = self.keys.iter().filter(|it| it.is_guarded());
-        let equal = equal.take_while(|it| since.is_some() && fits(&it.key));
+        let others = since.map_or(&[][..], |_| &self.keys);
+        let equal = others.iter().filter(|it| it.is_guarded());
+        let equal = equal.take_while(|it| fits(&it.key));
         let value = |edit: &Edit| edit.new.as_ref().map(|it| Binary(it.value.clone()));
         if of_consul {
             let key = |edit: &Edit| dui_api::key_text(&edit.key);

@@ -33,7 +33,7 @@ use crate::ask::common::scope::Scope;
 use crate::failure::Failure;
 use crate::screen::Screen;
 use crate::stderr;
-use crate::text::{Text, escape};
+use crate::text::Text;
 
 /// The line of a record whose source was read whole.
 const NO_LINE: u64 = 0;
@@ -90,12 +90,7 @@ async fn compare(args: &ImportArgs, store: &Store, losses: &mut Losses) -> Resul
         Store::Consistent => Plan::of_import(&client, wanted).await?,
         Store::Shared(_) => return Ok(Plan::of_shared(&client, wanted).await?.show(true)?),
     };
-    if let Some(key) = plan.blocked() {
-        let key = escape(&String::from_utf8_lossy(key));
-        return Err(Failure::failed(format!(
-            "'{key}' has a lease or a lock, so nothing was changed: delete it, or take it out of the source"
-        )));
-    }
+    plan.check_unheld("take it out of the source")?;
     // Values can be secrets, and a sync runs in pipelines that keep their logs.
     let shown = plan.show(args.dry_run);
     if plan.is_empty() {
@@ -164,6 +159,20 @@ async fn copy(
             );
         }
         return batch.write().await;
+    }
+    // A file can be read twice. If it has a bad record, the second pass stops there, and says so.
+    if args.consistent
+        && args.from <= 1
+        && args.file.is_file()
+        && let Ok(mut records) = whole::read(args, store, &mut Losses::default())
+        && make_room(&batch.client, args, &mut records).await?
+    {
+        whole::read(args, store, losses)?;
+        for record in records {
+            batch.add(NO_LINE, record).await?;
+            batch.write().await?;
+        }
+        return Ok(());
     }
     let text = input::open(&args.file).map_err(failed)?;
     let mut pieces = arrays::Arrays::new(Pieces::new(text, store.record_bytes_max()));
