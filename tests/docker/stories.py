@@ -85,6 +85,14 @@ class Story(unittest.TestCase):
         town.last("member_left", node, asked)
         self.assertEqual(self.ended(node.container), 0)
 
+    def test_pid_1_learns_how_its_backup_command_ends(self):
+        for program, event in ("backup --verify $DUI_BACKUP_FILE", "done"), ("backup --verify /dui", "failed"):
+            town = self.town(0)
+            node = town.start("--volume", "/data", "--volume", "/backups", command=[
+                "run", "--data-dir=/data", "--expect=1", "--backup-dir=/backups", f"--backup-command=/dui {program}"])
+            town.wait(event, lambda node=node, event=event: node.events(f"backup_command_{event}"))
+        self.assertIn("code 1", node.events("backup_command_failed")[0]["reason"])
+
     def test_control_c_at_a_terminal_with_init_is_a_goodbye(self):
         town = self.town(2)
         asked = time.time()
@@ -305,7 +313,7 @@ class Story(unittest.TestCase):
         token = (self.stage.dir / "secrets/programs.token").read_text().strip()
         for container in town.containers:
             town.wait("the node knows the new token", lambda one=container: containers.cluster_led([one], token))
-        # The same command as in deploy/programs. The image has no program except dui itself.
+        # The same command as in deploy/example. The image has no program except dui itself.
         program = ["elect", "web", "--", "/dui", "run", "--bind", "127.0.0.1", "--log-format", "json"]
         started = []
         for _ in range(2):

@@ -20,6 +20,7 @@ from tests.joining.credentials import Credentials  # noqa: F401
 from tests.joining.detours import Detours  # noqa: F401
 from tests.joining.jobs import Jobs  # noqa: F401
 from tests.joining.offsite import Offsite  # noqa: F401
+from tests.joining.platforms import Addresses, Lives, Volumes  # noqa: F401
 from tests.joining.prepared import Prepared  # noqa: F401
 from tests.joining.restores import Restores  # noqa: F401
 from tests.joining.returns import Returns  # noqa: F401

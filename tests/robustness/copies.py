@@ -195,8 +195,7 @@ class Restores(Site):
         for lost in map(nodes.node, self.managers):
             eventually("it is seen to be gone", lambda it=lost: nodes.succeed(spare, "forget", it.id) or True)
         nodes.wait_event(stand_by, "cluster_recovered_elsewhere")
-        nodes.restart(stand_by)
-        self.assertEqual(self.cluster_id(stand_by), restored)
+        eventually("it joins by itself", lambda: self.cluster_id(stand_by) == restored)
 
 
 class Volumes(Site):

@@ -56,6 +56,7 @@ interface HealthReport {
   verdict: "healthy" | "warning" | "critical";
   conditions: Condition[];
   store: {bytes: number; quota_bytes: number} | null;
+  backup_age_ms: number | null;
 }
 
 interface Endpoint {

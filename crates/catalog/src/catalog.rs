@@ -6,7 +6,7 @@
 //! instances of a suspect node, and before all these the ones that are only held back.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -415,10 +415,17 @@ impl Catalog {
         let Some((node, new)) = node.zip(self.instances.get(&place)) else {
             return;
         };
+        // A process with an address of its own can come to any node. Until its checks pass there, the
+        // old record is the last resort.
+        let roams = new.status() != Status::Critical
+            && new
+                .address
+                .parse::<IpAddr>()
+                .is_ok_and(|it| !it.is_loopback());
         let former = self.graces.keys().filter(|id| {
             self.nodes
                 .get(id)
-                .is_some_and(|it| it.address.ip() == node.address.ip())
+                .is_some_and(|it| roams || it.address.ip() == node.address.ip())
         });
         let all = former.flat_map(|id| self.instances.range((*id, 0)..=(*id, Slot::MAX)));
         let is_same = |old: &Instance| {

@@ -77,6 +77,19 @@ impl Definition {
         }
     }
 
+    /// Fills in the defaults for a process at `ip`, which is not the host of its node. The id tells
+    /// it from its replicas, at whichever node it registers.
+    #[doc(hidden)]
+    pub fn place_at(&mut self, ip: std::net::IpAddr) {
+        let address = self.address.get_or_insert_with(|| ip.to_string());
+        let id = format!("{}-{}-{address}", self.name, self.port);
+        let id = match id.len() > ID_BYTES_MAX {
+            true => format!("{}-{address:.200}", self.port),
+            false => id,
+        };
+        self.id.get_or_insert(id);
+    }
+
     /// Stands for a check of the whole node, in the node's configuration. The check needs an id.
     #[doc(hidden)]
     pub fn of_node(check: Check) -> Self {

@@ -651,13 +651,20 @@ pub(crate) struct BackupArgs {
     /// Run this on the host of a manager.
     #[arg(long, conflicts_with = "verify")]
     pub(crate) secrets: bool,
+    /// Saves nothing, but lists the backups in the directory FILE. Needs no node.
+    #[arg(long, conflicts_with_all = ["verify", "secrets"])]
+    pub(crate) list: bool,
+    /// Copies this backup, or the newest in this directory, instead of making one. Needs no node.
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["verify", "secrets", "list"])]
+    pub(crate) from: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArgs {
     #[command(flatten)]
     pub(crate) ask: Ask,
-    /// File of `dui backup` or `etcdctl snapshot save`. "-" reads it from stdin.
+    /// File of `dui backup` or `etcdctl snapshot save`. "-" reads it from stdin. A directory stands
+    /// for its newest backup.
     pub(crate) file: PathBuf,
     /// The revisions of the new cluster begin above this one. Pass it if clients have seen higher
     /// revisions than a restore gives, such as those with 16 digits.

@@ -14,6 +14,7 @@ use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, IsTerminal, stdin};
 use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
+use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{self, ExitStatus, Stdio};
 use std::time::Duration;
@@ -59,20 +60,11 @@ impl<'a> CommandGuard<'a> {
     ) -> io::Result<Self> {
         set_child_subreaper(true)?;
         let strangers = descendants::list(|_| false);
-        let (inherited, pipe) = pipe2(OFlag::O_CLOEXEC | OFlag::O_NONBLOCK)?;
-        fcntl(&inherited, FcntlArg::F_SETFD(FdFlag::empty()))?;
+        let (mut guard, [_inherited, pipe]) = guard_with_pipe()?;
         let deadlines = Deadlines { pipe, lock, margin };
         deadlines.renew();
-        let mut guard = Command::new("/proc/self/exe");
         guard
-            .arg0("dui")
-            .args([
-                "lock",
-                "-",
-                "--guard",
-                &inherited.as_raw_fd().to_string(),
-                "--",
-            ])
+            .arg("--")
             .args(command)
             .env("DUI_TOKEN_REVISION", lock.token().to_string())
             .env(LOCK, lock.key())
@@ -130,6 +122,33 @@ impl<'a> CommandGuard<'a> {
     }
 }
 
+/// A guard for a command of a node. It kills the command and its descendants after `time_max`, or
+/// when the returned pipe is closed. All output goes to stderr.
+pub(crate) fn of_node(
+    command: &[OsString],
+    time_max: Duration,
+) -> io::Result<(Command, [OwnedFd; 2])> {
+    let (mut guard, [inherited, pipe]) = guard_with_pipe()?;
+    let deadline_ms = now_ms().saturating_add(time_max.as_millis() as u64);
+    write(&pipe, &deadline_ms.to_le_bytes())?;
+    guard
+        .args(parent::files_flag())
+        .args(["--to-stderr", "--"])
+        .args(command)
+        .env_remove("DUI_KEY");
+    Ok((guard, [inherited, pipe]))
+}
+
+/// The beginning of the guard's command line, the end of the pipe that it inherits, and the other end.
+fn guard_with_pipe() -> io::Result<(Command, [OwnedFd; 2])> {
+    let (inherited, pipe) = pipe2(OFlag::O_CLOEXEC | OFlag::O_NONBLOCK)?;
+    fcntl(&inherited, FcntlArg::F_SETFD(FdFlag::empty()))?;
+    let mut guard = Command::new("/proc/self/exe");
+    let number = inherited.as_raw_fd().to_string();
+    guard.arg0("dui").args(["lock", "-", "--guard", &number]);
+    Ok((guard, [inherited, pipe]))
+}
+
 /// The pipe to the guard. Each message is a deadline, in ms since the machine booted.
 struct Deadlines<'a> {
     pipe: OwnedFd,
@@ -164,7 +183,11 @@ pub(crate) fn stand(pipe: RawFd, command: &[OsString]) -> io::Result<u8> {
     SigSet::all().thread_block()?;
     set_child_subreaper(true)?;
     // Open the pipe anew, so that the command does not inherit it.
-    let deadlines = File::open(format!("/proc/self/fd/{pipe}"))?;
+    let deadlines = File::options()
+        .read(true)
+        // If the parent has ended already, the pipe has no writer, and none comes.
+        .custom_flags(OFlag::O_NONBLOCK.bits())
+        .open(format!("/proc/self/fd/{pipe}"))?;
     close(pipe)?;
     let mut awaited = SigSet::from_iter([Signal::SIGCHLD, Signal::SIGTERM, Signal::SIGINT]);
     awaited.extend(PASSED);

@@ -19,6 +19,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, ChildStderr, ChildStdin, Command};
 use tokio::time::{sleep, timeout};
 
+use crate::orphans::{self, Own};
+
 /// The time between SIGTERM and SIGKILL.
 pub(crate) const GRACE: Duration = Duration::from_secs(5);
 /// The name of an environment variable. For a command that runs under a lock, this variable
@@ -116,7 +118,7 @@ impl Job {
         bytes_max: usize,
         cancelled: impl Future<Output = ()>,
     ) -> io::Result<(End, Written)> {
-        let (mut child, mut group) = self.start(output)?;
+        let (mut child, mut group, _own) = self.start(output)?;
         let (stdin, stdout) = (child.stdin.take(), child.stdout.take());
         let mut stderr = child.stderr.take();
         let mut written = Written::default();
@@ -150,21 +152,21 @@ impl Job {
         Ok((end, written))
     }
 
-    fn start(&mut self, output: fn() -> Stdio) -> io::Result<(Child, Group)> {
+    fn start(&mut self, output: fn() -> Stdio) -> io::Result<(Child, Group, Own)> {
         for (name, value) in &self.variables {
             // Escape NUL bytes, because an environment variable cannot contain them. `value` can
             // contain such bytes if it is the key of an entry.
             self.command.env(name, value.replace('\0', "\\0"));
         }
-        let child = self
+        let command = self
             .command
             .stdin(Stdio::piped())
             .stdout(output())
             .stderr(output())
-            .process_group(0)
-            .spawn()?;
+            .process_group(0);
+        let (child, own) = orphans::spawn(command)?;
         let group = Group::of(&child);
-        Ok((child, group))
+        Ok((child, group, own))
     }
 }
 

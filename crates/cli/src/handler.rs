@@ -23,16 +23,6 @@ const TOGETHER_MAX: usize = 8;
 /// Rate-limits the log lines for each pair of query name and failure reason.
 type Failures = LogLimit<(String, String)>;
 
-/// Returns the reason why this process cannot run handler commands, or `None` if it can run them.
-pub(crate) fn refusal() -> Option<&'static str> {
-    // A process with PID 1 must reap all orphaned processes. To do that, it must wait for any child
-    // process. It would then also reap the handler commands, and their exit codes would be lost.
-    (std::process::id() == 1).then_some(
-        "a node with --handler cannot be the first process of a container: use docker run --init, \
-         or shareProcessNamespace: true in Kubernetes",
-    )
-}
-
 /// Answers queries to this node until the node leaves. When this function returns, all handler
 /// commands have ended.
 pub(crate) async fn answer_queries(node: Handle, command: String, mut signals: Signals) {

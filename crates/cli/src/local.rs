@@ -47,9 +47,7 @@ fn own_ip(port: u16) -> Ipv4Addr {
 
 /// The port of this host's enrolled node, if the default port has no node.
 fn enrolled_port() -> Option<u16> {
-    let home = std::env::var_os("DUI_CLIENT_PORT")
-        .is_none()
-        .then(|| Home::at(None))??;
+    let home = (port("DUI_CLIENT_PORT", 0) == 0).then(|| Home::at(None))??;
     Some(home.address.port()).filter(|it| *it == client_port() || !answers(client_port()))
 }
 

@@ -33,6 +33,7 @@ mod host_node;
 mod local;
 mod log;
 mod migrate;
+mod orphans;
 mod pages;
 mod parent;
 mod run;

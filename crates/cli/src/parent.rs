@@ -31,6 +31,18 @@ pub(crate) fn raise_own_file_limit() -> io::Result<()> {
     Ok(())
 }
 
+/// The flag that passes the original limit of open files on.
+pub(crate) fn files_flag() -> Option<String> {
+    FILES.get().map(|files| format!("--files={files}"))
+}
+
+/// Takes the limit of that flag. If this fails, the raised limit stays.
+pub(crate) fn take_file_limit(files: Option<u64>) {
+    if let (Some(soft), Ok((_, hard))) = (files, getrlimit(Resource::RLIMIT_NOFILE)) {
+        let _ = setrlimit(Resource::RLIMIT_NOFILE, soft, hard);
+    }
+}
+
 /// Builds the child process that will `exec` the user's command. `command` contains the program and
 /// its arguments.
 pub(crate) fn child(command: impl IntoIterator<Item: AsRef<OsStr>>) -> Command {
@@ -40,7 +52,7 @@ pub(crate) fn child(command: impl IntoIterator<Item: AsRef<OsStr>>) -> Command {
     child
         .arg0("dui")
         .args(["lock", "-", "--parent", &parent])
-        .args(FILES.get().map(|files| format!("--files={files}")))
+        .args(files_flag())
         .arg("--")
         .args(command);
     child
@@ -60,10 +72,7 @@ pub(crate) fn become_command(parent: i32, files: Option<u64>, command: &[OsStrin
         return failure;
     }
     let _ = SigSet::empty().thread_set_mask();
-    if let (Some(soft), Ok((_, hard))) = (files, getrlimit(Resource::RLIMIT_NOFILE)) {
-        // If this fails, the command keeps the parent's raised limit of open files.
-        let _ = setrlimit(Resource::RLIMIT_NOFILE, soft, hard);
-    }
+    take_file_limit(files);
     let (program, arguments) = match command {
         [program, arguments @ ..] => (program.as_os_str(), arguments),
         [] => (OsStr::new(""), command),

@@ -42,46 +42,53 @@ pub(crate) async fn run(args: RunArgs, then: Option<Then>) -> Result<u8, Failure
     if let Some(parent) = args.start.parent {
         end_with(parent, Signal::SIGTERM)?;
     }
-    let mut starting = pin!(start(args));
-    let started = tokio::select! {
-        biased;
-        started = &mut starting => started,
-        // A node gets its name just before it first speaks. Until then, it has nobody to tell.
-        () = signals.leave() => match is_node_named() {
-            true => timeout(START_GRACE, starting).await.unwrap_or(Ok(None)),
-            false => Ok(None),
-        },
-    };
-    let Some((server, command)) = started? else {
-        return Ok(0);
-    };
-    supervisor::ready(server.node().clone());
+    let (mut then, mut log) = (then, None);
     tokio::spawn(give_memory_back());
-    let answer = |command| handler::answer_queries(server.node().clone(), command, signals.clone());
-    let handler = command.map(answer).map(tokio::spawn);
-    let code = serve(server, signals, then).await?;
-    if let Some(handler) = handler {
-        _ = timeout(HANDLER_GRACE, handler).await;
+    loop {
+        let mut starting = pin!(start(&args, &mut log));
+        let started = tokio::select! {
+            biased;
+            started = &mut starting => started,
+            // A node gets its name just before it first speaks. Until then, it has nobody to tell.
+            () = signals.leave() => match is_node_named() {
+                true => timeout(START_GRACE, starting).await.unwrap_or(Ok(None)),
+                false => Ok(None),
+            },
+        };
+        let Some((server, command)) = started? else {
+            return Ok(0);
+        };
+        supervisor::ready(server.node().clone());
+        let answer =
+            |command| handler::answer_queries(server.node().clone(), command, signals.clone());
+        let handler = command.map(answer).map(tokio::spawn);
+        let code = serve(server, signals.clone(), then.take()).await?;
+        if let Some(handler) = handler {
+            _ = timeout(HANDLER_GRACE, handler).await;
+        }
+        if let Some(code) = code {
+            return Ok(code);
+        }
     }
-    Ok(code)
 }
 
-/// Returns the node and its `--handler`. With `--print-config`, there is no node.
-async fn start(args: RunArgs) -> Result<Option<(Server, Option<String>)>, Failure> {
-    let (flags, file) = (args.flags, args.start.config.clone());
+/// Returns the node and its `--handler`. With `--print-config`, there is no node. The first start
+/// sets `log`.
+async fn start(
+    args: &RunArgs,
+    log: &mut Option<Log>,
+) -> Result<Option<(Server, Option<String>)>, Failure> {
+    let (flags, file) = (args.flags.clone(), args.start.config.clone());
     let load = move || load_for(&flags, file.as_deref(), Cli::command).map_err(|it| it.join("\n"));
     let loaded = read(load.clone()).await?;
     if args.start.print_config {
         return print_config(&loaded).await.map(|()| None);
     }
-    let log = prepare_process(&loaded);
+    let log = log.get_or_insert_with(|| prepare_process(&loaded)).clone();
     if let Some(reason) = &loaded.disk_error {
         return Err(refused(&loaded.settings, reason.clone()));
     }
     let command = loaded.settings.handler.value.clone();
-    if let Some(reason) = command.as_ref().and(handler::refusal()) {
-        return Err(refused(&loaded.settings, reason.into()));
-    }
     // The nodes of `dui up` have a parent, and are meant to be a new cluster.
     if loaded.settings.data_dir.value.is_none() && args.start.parent.is_none() {
         warn_of_host_node(loaded.config.clone()).await?;
@@ -94,7 +101,13 @@ async fn start(args: RunArgs) -> Result<Option<(Server, Option<String>)>, Failur
     let server = Server::start(config.waiting(tell_awaited)).await;
     let mut server = server.map_err(|error| not_started(&loaded.settings, &error))?;
     let set_level = move |level| log.set_level(level);
-    settings::follow(&mut server, args.start.config, loaded, load, set_level);
+    settings::follow(
+        &mut server,
+        args.start.config.clone(),
+        loaded,
+        load,
+        set_level,
+    );
     Ok(Some((server, command)))
 }
 
@@ -117,8 +130,12 @@ pub(crate) fn tell_awaited(reason: &str) {
     supervisor::waiting(reason);
 }
 
-/// Returns the exit code. The node logs each of its failures itself.
-async fn serve(server: Server, mut signals: Signals, then: Option<Then>) -> Result<u8, Failure> {
+/// Returns the exit code, or `None` if the node must start again. It logs each of its failures itself.
+async fn serve(
+    server: Server,
+    mut signals: Signals,
+    then: Option<Then>,
+) -> Result<Option<u8>, Failure> {
     let then = OptionFuture::from(then.map(|it| it(server.client_address())));
     let mut hang_ups = signals.clone();
     let reloads = async {
@@ -130,11 +147,16 @@ async fn serve(server: Server, mut signals: Signals, then: Option<Then>) -> Resu
     tokio::select! {
         () = signals.leave() => {}
         () = reloads => {}
-        why = server.stopped() => return Ok(if why == Error::Stopped { FAILED } else { CONFIG }),
+        why = server.stopped() => return Ok(Some(if why == Error::Stopped { FAILED } else { CONFIG })),
+        () = server.node().needs_restart() => {
+            // Its cluster is gone, so nobody may confirm that it leaves.
+            _ = server.shutdown().await;
+            return Ok(None);
+        }
         Some(Err(failure)) = then => return Err(failure),
     }
     supervisor::leaving();
-    Ok(server.shutdown().await.map_or(FAILED, |()| 0))
+    Ok(Some(server.shutdown().await.map_or(FAILED, |()| 0)))
 }
 
 fn prepare_process(loaded: &Loaded) -> Log {

@@ -16,7 +16,6 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{SigSet, Signal, kill};
-use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 use tokio::sync::{broadcast, watch};
 
@@ -57,8 +56,8 @@ pub(crate) struct Signals {
 /// Whether this process starts other processes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Children {
-    /// This process starts no other processes. If it is PID 1, it inherits all orphaned
-    /// processes, and must reap them.
+    /// This process starts others only as a [`Job`](crate::exec::Job). If it is PID 1, it inherits
+    /// all orphaned processes, and must reap them.
     Orphans,
     /// This process starts child processes. The code that starts a child also reaps that child.
     Own,
@@ -85,9 +84,6 @@ impl Signals {
             Signal::SIGQUIT,
             Signal::SIGHUP,
         ]);
-        if reaps {
-            awaited.add(Signal::SIGCHLD);
-        }
         let passes = matches!(children, Children::Command | Children::Server);
         if passes {
             awaited.extend(PASSED);
@@ -97,6 +93,9 @@ impl Signals {
             awaited.remove(Signal::SIGWINCH);
         }
         awaited.thread_block().map_err(not_handled)?;
+        if reaps {
+            crate::orphans::reap().map_err(not_handled)?;
+        }
         let (leave, leaving) = watch::channel(None);
         let passed = broadcast::Sender::new(16);
         let (reload, reloading) = watch::channel(());
@@ -180,7 +179,6 @@ impl Waiter {
     fn run(mut self, awaited: &SigSet) {
         loop {
             match awaited.wait() {
-                Ok(Signal::SIGCHLD) => reap_orphans(),
                 Ok(Signal::SIGQUIT) if !self.quit_leaves => end(QUIT),
                 Ok(Signal::SIGHUP) if self.hang_up_leaves => self.leave(Signal::SIGHUP),
                 Ok(signal) if PASSED.contains(&signal) => match &self.passed {
@@ -227,12 +225,4 @@ fn hang_up_is_ignored() -> bool {
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())
         .is_some_and(|mask| mask & 1 != 0)
-}
-
-fn reap_orphans() {
-    while let Ok(status) = waitpid(None, Some(WaitPidFlag::WNOHANG)) {
-        if status == WaitStatus::StillAlive {
-            return;
-        }
-    }
 }

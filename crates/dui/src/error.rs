@@ -1,6 +1,6 @@
 //! Error: why a call of a server has failed.
 
-use dui_node::HandleError;
+use dui_node::{HandleError, StartError, StorageError};
 
 /// Why a call has failed. A text has the cause and the remedy, and names a setting by its flag.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -31,18 +31,43 @@ impl Error {
 
 /// Why a start has failed. A plain text is about the settings.
 #[derive(Debug)]
-pub(crate) struct NotStarted(pub(crate) Error);
+pub(crate) struct NotStarted {
+    pub(crate) error: Error,
+    /// Whether the disk is full. That passes without a change of the settings.
+    pub(crate) lacks_space: bool,
+}
 
 #[cfg(feature = "http")]
 impl NotStarted {
     /// The same start may succeed later.
     pub(crate) fn unanswered(why: String) -> Self {
-        Self(Error::Unconfirmed(why))
+        Self {
+            error: Error::Unconfirmed(why),
+            lacks_space: false,
+        }
     }
 }
 
 impl From<String> for NotStarted {
     fn from(why: String) -> Self {
-        Self(Error::Config(why))
+        Self {
+            error: Error::Config(why),
+            lacks_space: false,
+        }
+    }
+}
+
+impl From<StorageError> for NotStarted {
+    fn from(error: StorageError) -> Self {
+        StartError::from(error).into()
+    }
+}
+
+impl From<StartError> for NotStarted {
+    fn from(error: StartError) -> Self {
+        Self {
+            lacks_space: matches!(error, StartError::Storage(StorageError::Full { .. })),
+            ..error.to_string().into()
+        }
     }
 }

@@ -19,13 +19,14 @@ pub(crate) struct Settled {
 }
 
 impl Host {
-    pub(crate) async fn find(config: &mut Config) -> Result<Option<Self>, String> {
+    pub(crate) async fn find(config: &mut Config) -> Result<Option<Self>, NotStarted> {
         let config = config.clone();
         match tokio::task::spawn_blocking(move || config.is_enrolled()).await {
-            Ok(Ok(true)) => Err(
-                "a data directory of \"dui init\" or \"dui join\" needs the feature http".into(),
-            ),
-            Ok(Err(why)) => Err(why),
+            Ok(Ok(true)) => {
+                let why = "a data directory of \"dui init\" or \"dui join\" needs the feature http";
+                Err(why.to_owned().into())
+            }
+            Ok(Err(why)) => Err(why.into()),
             _ => Ok(None),
         }
     }

@@ -3,12 +3,14 @@
 //! Files are read and ports are opened first, so a mistake there stops a node that no other has
 //! heard of. The node gets its limits, roles and tokens before it reads its first packet.
 
+use std::time::Duration;
+
 use dui_node::core::{Keyring, ManagersKeys};
 use dui_node::kv::Limits;
 use dui_node::{Handle, HostIp, Node, Provider, StartError};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, OptionFuture};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tracing::field::display;
 
 use crate::address::locate;
@@ -21,6 +23,8 @@ use crate::{catalog, http, tasks};
 
 /// The target of the log events that `dui run` shows at every level.
 pub const ALWAYS: &str = "dui::always";
+/// The pause before the next start on a full disk.
+const SPACE_AGAIN: Duration = Duration::from_secs(1);
 
 impl Server {
     /// Starts a node on the current tokio runtime. Returns when all ports accept connections, with
@@ -30,13 +34,13 @@ impl Server {
     /// [`Error::Config`], or [`Error::Unconfirmed`] if no manager has admitted a new host in time. No
     /// part of the node runs then.
     pub async fn start(config: Config) -> Result<Self, Error> {
-        boxed(config).await.map_err(|it| it.0)
+        boxed(config).await.map_err(|it| it.error)
     }
 
     /// Founds or joins a cluster, but leaves it to another process to run the node.
     #[doc(hidden)]
     pub async fn set_up(config: Config) -> Result<(), Error> {
-        set_up(config).await.map_err(|it| it.0)
+        set_up(config).await.map_err(|it| it.error)
     }
 }
 
@@ -53,9 +57,23 @@ async fn set_up(mut config: Config) -> Result<(), NotStarted> {
 #[inline(never)]
 fn boxed(config: Config) -> BoxFuture<'static, Result<Server, NotStarted>> {
     let starting = async move {
+        let mut has_told = false;
         loop {
             let mut bind = None;
             let started = start(config.clone(), &mut bind).await;
+            if let Err(why) = &started
+                && why.lacks_space
+                && config.on_wait.is_some()
+            {
+                if !std::mem::replace(&mut has_told, true) {
+                    tracing::error!(
+                        target: ALWAYS, event = "space_awaited", reason = %why.error,
+                        remedy = "free some space, or enlarge the disk: the node then starts by itself",
+                    );
+                }
+                sleep(SPACE_AGAIN).await;
+                continue;
+            }
             // An address can go again before all ports are open, as when DHCP gives a new lease.
             let is_gone = |it: HostIp| !it.ip().is_loopback() && it.is_absent();
             if started.is_ok() || config.on_wait.is_none() || !bind.is_some_and(is_gone) {
@@ -95,8 +113,7 @@ async fn start(mut config: Config, bind: &mut Option<HostIp>) -> Result<Server, 
         .map_or(managers_keys, |it| it.managers_keys.clone());
     let options = config.options(keys)?;
     let discovery = describe(&options.discovery);
-    let launch = Node::prepare(location, options, managers_keys, host.is_some()).await;
-    let launch = launch.map_err(|error| error.to_string())?;
+    let launch = Node::prepare(location, options, managers_keys, host.is_some()).await?;
     let handle = launch.handle();
     let mut ports = http.ports();
     ports.extend(catalog.address().map(|at| ("dns", at)));

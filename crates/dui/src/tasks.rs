@@ -5,6 +5,7 @@
 //!   the value that has the port, the file or the catalog.
 
 use dui_node::Handle;
+use dui_node::health::Duty;
 use tokio::task::JoinSet;
 
 use crate::backup::schedule::Schedule;
@@ -38,6 +39,13 @@ pub(crate) fn spawn(config: &Config, node: &Handle, http: &mut Guarded) -> JoinS
             .for_each(|it| http.spawn(it));
     }
     let mut backups = JoinSet::new();
+    let (replaced, duty) = (node.clone(), node.duty("join the recovered cluster"));
+    let tell = |duty: Duty| async move {
+        replaced.needs_restart().await;
+        duty.report(&Err::<(), _>("it must be started again"));
+        std::future::pending::<()>().await;
+    };
+    backups.spawn(duty.tend(tell).run());
     if let Some(schedule) = Schedule::of(config) {
         if let Some(command) = config.backup_command.clone() {
             let work = |duty| command.follow(schedule.newest(), config.backup_interval, duty);

@@ -245,6 +245,14 @@ impl Loading {
         Some((fields.name, fields.revision))
     }
 
+    /// The id of the cluster, and the time of the backup. `None` until the header is read.
+    #[doc(hidden)]
+    pub fn origin(&self) -> Option<(ClusterId, u64)> {
+        self.body.as_ref()?;
+        let fields = Proto::decode(self.head.get(CHECK.end..)?).ok()?;
+        Some((cluster_in(&fields.cluster).ok()?, fields.made_ms))
+    }
+
     /// The revision of the consistent entries. `None` until their beginning is read, and if no
     /// client has ever written one.
     pub fn entries_revision(&self) -> Option<i64> {

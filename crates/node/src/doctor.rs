@@ -7,14 +7,15 @@
 //! examiner repeats the examination with the peer's cluster name. If no peer is known, this module
 //! scans the local network for peers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use dui_core::diagnosis::{
     Diagnosis, Examination, Local, Network, PeerSeen, Provider as Tried, Taken, diagnose,
 };
-use dui_core::{EXAMINATION_LASTS, ExamineAlso, Refusal};
+use dui_core::mutex::lock;
+use dui_core::{EXAMINATION_LASTS, ExamineAlso, MemberState, Refusal};
 use nix::sys::socket::{getsockopt, sockopt};
 use tokio::net::TcpSocket;
 use tokio::task::JoinSet;
@@ -67,8 +68,33 @@ impl Handle {
             expected = look_all_up(also, own.ip().into(), &mut local).await;
         }
         let alone = self.core.ask(|peer, _| peer.alone()).await?;
-        let seen = look_closely(self, &self.kit, expected, alone).await?;
+        let mut seen = look_closely(self, &self.kit, expected.clone(), alone).await?;
+        if self.kit.is_enrolled && self.leader().await?.leader.is_some() {
+            let mut vacated = self.vacated().await?;
+            vacated.retain(|it| !expected.contains(it));
+            seen.peers
+                .retain(|it| it.answered() || !vacated.contains(&it.address));
+        }
         Ok(judge(self, &self.kit, seen, local).await)
+    }
+
+    /// Notes that a provider greets these addresses only because hosts have been there.
+    #[doc(hidden)]
+    pub fn note_former(&self, provider: &'static str, addresses: Vec<SocketAddr>) {
+        lock(&self.kit.former).insert(provider, addresses);
+    }
+
+    /// The addresses that hosts have had, unless a member is still expected there.
+    async fn vacated(&self) -> Result<BTreeSet<SocketAddr>, HandleError> {
+        let (members, replaced) = (self.members().await?, self.cluster_health().await?.replaced);
+        let mut former = BTreeSet::from_iter(members.iter().map(|it| it.address));
+        former.extend(lock(&self.kit.former).values().flatten());
+        for it in members {
+            if it.state != MemberState::Left && !replaced.contains(&it.id.to_string()) {
+                former.remove(&it.address);
+            }
+        }
+        Ok(former)
     }
 }
 

@@ -145,6 +145,7 @@ impl Handle {
     /// Looks for members at these addresses now, and no longer at the earlier ones of `provider`.
     #[doc(hidden)]
     pub async fn contact(&self, provider: &'static str, addresses: Vec<SocketAddr>) {
+        self.note_former(provider, addresses.clone());
         let told = self.core.ask(move |peer, now| {
             // An address that stays in the list would keep its long pause.
             for addresses in [Vec::new(), addresses] {

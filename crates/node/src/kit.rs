@@ -1,6 +1,9 @@
 //! Kit: the node options that are needed for network diagnosis (`dui doctor`).
 
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Mutex;
 
 use crate::host::free_space::FreeSpace;
 use crate::options::{Options, Provider};
@@ -17,6 +20,8 @@ pub(crate) struct Kit {
     /// use this directory, because a diagnosis must not change anything.
     pub(crate) data_dir: Option<PathBuf>,
     pub(crate) free_space: FreeSpace,
+    /// The addresses at which hosts have been before, by the provider that greets them.
+    pub(crate) former: Mutex<BTreeMap<&'static str, Vec<SocketAddr>>>,
 }
 
 impl Kit {
@@ -29,6 +34,7 @@ impl Kit {
             options,
             data_dir,
             free_space: FreeSpace::default(),
+            former: Mutex::default(),
         }
     }
 

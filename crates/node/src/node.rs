@@ -203,6 +203,8 @@ impl Node {
         let progress = data_dir.as_ref().map(|dir| dir.entries.progress());
         let (had_log, expects) = (written.group.is_some(), options.expect.is_some());
         let (kit, needs) = (Kit::of(&options, is_enrolled), Needs::of(&options));
+        let known = state.known.iter().map(|it| it.address);
+        dui_core::mutex::lock(&kit.former).insert("known", known.collect());
         let setup = Setup {
             me: id,
             cluster: options.cluster.clone(),

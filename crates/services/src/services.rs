@@ -144,6 +144,12 @@ impl Services {
         self.listed(instance.ok_or(Refused::Unknown)?)
     }
 
+    /// Whether this is an address of the node's host.
+    #[doc(hidden)]
+    pub fn is_here(&self, ip: std::net::IpAddr) -> bool {
+        self.state.is_here(ip)
+    }
+
     /// How many changes of this node's instances could not be written as shared entries.
     pub fn unpublished(&self) -> usize {
         self.state.unpublished.load(Relaxed)

@@ -193,8 +193,11 @@ impl State {
 
     /// Decides whether a client's check may reach this address.
     pub(crate) fn allow(&self, to: SocketAddr) -> Result<(), Forbidden> {
-        self.targets
-            .allow(to, |ip| self.address() == Some(ip) || self.has_address(ip))
+        self.targets.allow(to, |ip| self.is_here(ip))
+    }
+
+    pub(crate) fn is_here(&self, ip: IpAddr) -> bool {
+        ip.is_loopback() || self.address() == Some(ip) || self.has_address(ip)
     }
 
     fn has_address(&self, ip: IpAddr) -> bool {

@@ -40,6 +40,14 @@ pub(crate) enum Bug {
     AdmitsEarly,
     /// It gives a new worker the first key.
     SharesFirstKey,
+    /// It founds a cluster beside the backups of an earlier one.
+    IgnoresBackups,
+    /// It founds one although its settings name only other managers.
+    OutsiderFounds,
+    /// An issuer drops the revoked invitations of a seal.
+    ForgetsRevoked,
+    /// It hides from the roster when the host of a seal has joined.
+    TrustsOtherLife,
 }
 
 #[cfg(test)]

@@ -80,15 +80,26 @@ impl Issuer {
     ) -> Result<Pending<'_>, Refusal> {
         let (id, said) = (id_of(&request.secret), request.host);
         let sealed = self.secrets.unseal(&request.seal);
-        let standing = sealed.filter(|it| it.host.id == id);
+        let mut standing = sealed.filter(|it| it.host.id == id);
+        if let Some(standing) = &mut standing {
+            standing.revoked.retain(|_| !bugs::has(Bug::ForgetsRevoked));
+            if bugs::has(Bug::TrustsOtherLife) {
+                standing.host.joined_ms = 0;
+            }
+        }
         let invitation = self.secrets.invitation_id(&request.invitation);
         if standing.is_none() && invitation.is_none() {
             return Err(Refusal::ForeignInvitation);
         }
         // A manager could sign any certificate itself.
         let is_manager = standing.as_ref().is_some_and(|it| it.host.is_manager);
-        let ip = if is_manager {
-            said.ip.parse().ok()
+        let advertised = said.ip.parse::<IpAddr>().ok();
+        // A sidecar of this manager passes each connection on from a loopback address.
+        let is_claimed = !is_manager
+            && from.is_some_and(|it| it.is_loopback())
+            && advertised.is_some_and(|it| !it.is_loopback());
+        let ip = if is_manager || is_claimed {
+            advertised
         } else {
             from
         };
@@ -124,6 +135,7 @@ impl Issuer {
                 standing,
                 may_rename: request.may_rename,
                 has_restored: request.has_restored,
+                seen_at: from.filter(|_| is_claimed).map(|it| it.to_string()),
             },
             tls_key: request.tls_key,
         })
@@ -181,8 +193,9 @@ impl Pending<'_> {
     /// Until this manager `is_listed`, the roster may lack the first invitation, or still have those
     /// of a backup.
     pub fn patience(&self, knows_leader: bool, is_listed: bool) -> Option<Duration> {
+        let is_manager = self.visit.standing.iter().any(|it| it.host.is_manager);
         match (self.is_renewal(), knows_leader) {
-            (false, _) if !is_listed && !bugs::has(Bug::AdmitsEarly) => None,
+            _ if !is_listed && !is_manager && !bugs::has(Bug::AdmitsEarly) => None,
             (true, false) => None,
             (false, true) => Some(JOIN_WAIT),
             (true, true) | (false, false) => Some(RENEWAL_WAIT),
@@ -232,7 +245,9 @@ impl Pending<'_> {
         } else {
             of_copy.ok_or(Refusal::NoLeader(why))?
         };
-        standing.host.ip = self.visit.host.ip;
+        if self.visit.seen_at.is_none() {
+            standing.host.ip = self.visit.host.ip;
+        }
         Ok(self.issuer.issue(standing, self.tls_key, wall_ms)?)
     }
 }

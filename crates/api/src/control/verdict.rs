@@ -1,7 +1,9 @@
 //! Verdict: whether the cluster is healthy. `dui status`, the dashboard and the metrics only show it.
 
+use std::collections::BTreeSet;
+
 use dui_client::{HealthCondition, HealthReport, StoreUse};
-use dui_node::core::MemberState;
+use dui_node::core::{Member, MemberState, Role as MemberRole};
 use dui_node::health::{Condition, Health, Kind, Severity};
 
 use crate::access::auth::{Principal, Role};
@@ -57,7 +59,7 @@ pub(crate) async fn gauge(app: &App) -> Result<Option<u8>, Refusal> {
     ))
 }
 
-/// Leaves out the voters that another condition names.
+/// Leaves out the voters that another condition names, and the workers that have a successor.
 async fn failed_members(app: &App, health: &Health) -> Result<Option<Condition>, Refusal> {
     let node = app.handle();
     if ask(node.state_counts()).await?.of(MemberState::Failed) == 0 {
@@ -71,7 +73,15 @@ async fn failed_members(app: &App, health: &Health) -> Result<Option<Condition>,
         .filter(|_| health.conditions.iter().any(names_voters))
         .map_or(Vec::new(), |it| it.voters);
     let mut failed = ask(node.members()).await?;
-    failed.retain(|it| it.state == MemberState::Failed && !named.contains(&it.id));
+    let live = failed.iter().filter(|it| it.state == MemberState::Alive);
+    let live = BTreeSet::from_iter(live.map(|it| it.name.to_string()));
+    let is_replaced = |it: &Member| {
+        it.role == MemberRole::Worker
+            && (live.contains(it.name.as_str()) || health.replaced.contains(&it.id.to_string()))
+    };
+    failed.retain(|it| {
+        it.state == MemberState::Failed && !named.contains(&it.id) && !is_replaced(it)
+    });
     let names = Vec::from_iter(failed.iter().take(NAMES_MAX).map(|it| it.name.as_str())).join(", ");
     let cause = match failed.len() {
         0 => return Ok(None),

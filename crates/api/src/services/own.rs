@@ -61,6 +61,7 @@ pub(crate) async fn register(
 /// Register an instance for as long as the response stays open.
 ///
 /// If the node stops, the response ends. Hold the instance again within 5 s of the node's start.
+/// For a caller on another host, the default address is its own, and the default id `NAME-PORT-ADDRESS`.
 /// Equal registrations share the instance, unless one of them has the header `If-None-Match: *`.
 #[utoipa::path(
     post, path = "/v1/services:hold", operation_id = "holdInstance", tag = "services",
@@ -82,7 +83,14 @@ pub(crate) async fn hold(
     headers: HeaderMap,
     Body(body): Body,
 ) -> Result<Response, Refusal> {
-    let definition = permitted(&app, &client, parse(&body)?)?;
+    let mut definition = parse(&body)?;
+    let caller = connection.as_ref().map(|it| it.peer.ip().to_canonical());
+    if let Some(ip) = caller
+        && !app.services()?.is_here(ip)
+    {
+        definition.place_at(ip);
+    }
+    let definition = permitted(&app, &client, definition)?;
     let slot = app
         .open_stream(in_flight.into_client())
         .map_err(too_many_watchers)?;

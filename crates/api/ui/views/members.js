@@ -41,6 +41,7 @@ export function members({query: {id, q = ""}}) {
     {title: "State", order: it => STATES.indexOf(it.state), cell: it => badge(it.state)},
     {title: "Role", order: role, cell: it => (role(it) === "leader" ? badge("leader") : role(it))},
     {title: "Address", style: "mono roomy", order: it => it.address, cell: it => it.address},
+    {title: "Version", style: "minor", order: it => it.version, cell: it => it.version},
     {title: "Round trip", style: "number minor", order: trip, cell: it => trip(it) > 0 && duration(trip(it))},
     {title: "Since", style: "number minor", order: it => it.since, cell: it => time(it.since)},
     {title: "Tags", style: "minor", cell: it => chips(tags(it))},

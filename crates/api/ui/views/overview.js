@@ -123,5 +123,7 @@ function spaceTile(report) {
   return h("section.card.tile", {"aria-label": "Space"},
     report && report.store && gauge("Quota", report.store.bytes, report.store.quota_bytes),
     node && gauge("Shared", node.shared.bytes, node.shared.bytes_max),
-    node && h("p.gauge", {title: node.disk && node.disk.path}, h("span", {}, "Disk"), h("span", {}, free)));
+    node && h("p.gauge", {title: node.disk && node.disk.path}, h("span", {}, "Disk"), h("span", {}, free)),
+    report && h("p.gauge", {}, h("span", {}, "Last backup"),
+      h("span", {}, typeof report.backup_age_ms === "number" ? `${duration(report.backup_age_ms)} ago` : "none")));
 }

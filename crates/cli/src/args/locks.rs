@@ -31,13 +31,16 @@ pub(crate) struct LockArgs {
     /// (`exec`), and is killed when the parent exits. See the module `parent`.
     #[arg(long, hide = true, value_name = "PID", requires = "command")]
     pub(crate) parent: Option<i32>,
-    /// With --parent: the soft limit of open files for the command.
-    #[arg(long, hide = true, value_name = "N", requires = "parent")]
+    /// With --parent or --guard: the soft limit of open files for the command.
+    #[arg(long, hide = true, value_name = "N", requires = "command")]
     pub(crate) files: Option<u64>,
     /// Runs this process as the guard, which kills the command of a lock at a deadline. The value
     /// is the file descriptor of the pipe with the deadlines. See the module `command_guard`.
     #[arg(long, hide = true, value_name = "FD", requires = "command")]
     pub(crate) guard: Option<i32>,
+    /// With --guard: all output of the command goes to stderr.
+    #[arg(long, hide = true, requires = "guard")]
+    pub(crate) to_stderr: bool,
 }
 
 #[derive(Debug, Args)]

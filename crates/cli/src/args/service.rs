@@ -43,10 +43,12 @@ pub(crate) struct InstanceArgs {
     /// Port of the instance.
     #[arg(long)]
     pub(crate) port: Option<u16>,
-    /// Id of the instance, unique on its node [default: NAME-PORT].
+    /// Id of the instance, unique on its node [default: NAME-PORT; for "run" on another host than the
+    /// node's, NAME-PORT-ADDRESS].
     #[arg(long)]
     pub(crate) id: Option<String>,
-    /// IP address or host name of the instance [default: the node's address].
+    /// IP address or host name of the instance [default: the node's address; for "run" on another
+    /// host, the address of that host].
     #[arg(long = "address", value_name = "HOST")]
     pub(crate) host: Option<String>,
     /// A word by which lookups can select the instance. Repeat it for more.

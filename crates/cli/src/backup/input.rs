@@ -62,8 +62,9 @@ pub(crate) fn contents(path: &Path) -> Result<Contents, Failure> {
     })
 }
 
-/// Opens `path`, or stdin for "-". A snapshot is read whole.
+/// Opens `path`, the newest backup in it, or stdin for "-". A snapshot is read whole.
 pub(super) fn open(path: &Path) -> Result<Input, Failure> {
+    let path = &*super::directory::newest(path)?;
     let name = path.display();
     let failed = |what: &str, error| Failure::failed(format!("cannot {what} {name}: {error}"));
     let file = match path.as_os_str() == "-" {

@@ -1,6 +1,7 @@
 //! Backup: `dui backup` and `dui restore`.
 
 pub(crate) mod command;
+mod directory;
 mod input;
 mod progress;
 mod restore;

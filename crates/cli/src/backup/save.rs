@@ -9,6 +9,7 @@ use dui::files::save::Draft;
 use dui_client::{Client, rfc3339};
 use dui_node::kv::Store;
 
+use super::directory;
 use super::input::{self, Input};
 use super::progress::show;
 use crate::args::BackupArgs;
@@ -25,6 +26,9 @@ pub(crate) async fn backup(args: BackupArgs) -> Result<(), Failure> {
     let screen = Screen::stdout();
     if args.verify {
         return Ok(screen.print(&verify(&args.file)?)?);
+    }
+    if args.list {
+        return directory::list(&args.file);
     }
     let to_stdout = args.file.as_os_str() == "-";
     if args.secrets {
@@ -50,6 +54,9 @@ pub(crate) async fn backup(args: BackupArgs) -> Result<(), Failure> {
         let why = "a backup is binary, not text: pipe it, or name a file instead of \"-\"";
         return Err(Failure::usage(why));
     }
+    if let Some(from) = &args.from {
+        return copy(from, &args.file, to_stdout);
+    }
     let client = client(&args.ask)?;
     if to_stdout {
         download(&client, |piece| Ok(screen.write(piece)?)).await?;
@@ -65,6 +72,39 @@ pub(crate) async fn backup(args: BackupArgs) -> Result<(), Failure> {
         }
     };
     Ok(screen.print(&text)?)
+}
+
+/// Passes on a backup that is on this host.
+fn copy(from: &Path, to: &Path, to_stdout: bool) -> Result<(), Failure> {
+    let failed = |error| {
+        Failure::failed(format!(
+            "cannot copy {} to {}: {error}",
+            from.display(),
+            to.display()
+        ))
+    };
+    let Input::Backup(mut file) = input::open(from)? else {
+        return Err(Failure::failed(
+            "--from takes a backup of dui, and this is a snapshot of etcd",
+        ));
+    };
+    let mut draft = (!to_stdout)
+        .then(|| Draft::new(to))
+        .transpose()
+        .map_err(failed)?;
+    let (mut title, mut buffer) = (Title::default(), vec![0; 256 << 10]);
+    while let count @ 1.. = file.read(&mut buffer).map_err(failed)? {
+        let piece = &buffer[..count];
+        title.read(piece);
+        match &mut draft {
+            Some(draft) => draft.write(piece).map_err(failed)?,
+            None => Screen::stdout().write(piece)?,
+        }
+    }
+    if !title.is_complete() {
+        return Err(failed(io::Error::other("the backup is not whole")));
+    }
+    draft.map_or(Ok(()), Draft::finish).map_err(failed)
 }
 
 async fn download(
@@ -120,6 +160,7 @@ async fn save(client: &Client, path: &Path) -> Result<Text, Failure> {
 
 /// Reads a file as a restore would, without a node. Returns what it holds.
 fn verify(path: &Path) -> Result<Text, Failure> {
+    let path = &*directory::newest(path)?;
     let name = path.display();
     let file = match input::open(path)? {
         Input::Backup(file) => file,

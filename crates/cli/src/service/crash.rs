@@ -24,9 +24,9 @@ pub(super) fn is_crash(end: End) -> bool {
 /// Waits until the node has noticed that the instance is no longer held.
 pub(super) async fn record(
     client: &Client,
-    registration: &Registration,
-    id: &str,
+    (registration, id): (&Registration, &str),
     end: End,
+    is_remote: bool,
 ) -> Result<(), Error> {
     let (mut crashed, mut check) = (registration.clone(), ServiceCheck::default());
     check.id = Some(format!(
@@ -34,6 +34,8 @@ pub(super) async fn record(
         blake3::hash(id.as_bytes()).to_hex().as_str()
     ));
     check.ttl = Some("8760h".into());
+    // The next run of a remote process may come to another node, and cannot replace this.
+    check.deregister_after = is_remote.then(|| "1h".into());
     crashed.checks = vec![check];
     while let Err(error) = client.register(&crashed).await {
         if !error.is(Code::InstanceTaken) && !error.may_pass() {

@@ -3,6 +3,7 @@
 mod check;
 mod crash;
 mod list;
+mod nodes;
 mod run;
 
 use std::time::Duration;

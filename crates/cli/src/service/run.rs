@@ -3,14 +3,13 @@
 //! This process holds the instance by an open request. So whatever ends this process removes the
 //! instance, and the kernel then kills the command too.
 
-use std::cell::Cell;
 use std::convert::Infallible;
 use std::io::{self, IsTerminal};
 use std::net::{IpAddr, SocketAddr};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use dui_client::{Client, Code, Error, Registration};
+use dui_client::{Code, Error, Registration};
 use dui_node::addresses_of;
 use dui_services::catalog::Definition;
 use tokio::net::TcpStream;
@@ -19,8 +18,8 @@ use tokio::time::{sleep, timeout};
 
 use super::crash;
 use super::list::place;
-use crate::args::{Ask, ServiceRunArgs};
-use crate::ask::client_of_owner;
+use super::nodes::Nodes;
+use crate::args::ServiceRunArgs;
 use crate::exec::{End, Group};
 use crate::failure::Failure;
 use crate::signals::{Children, Signals};
@@ -48,7 +47,7 @@ pub(super) async fn run(args: &ServiceRunArgs, registration: Registration) -> Re
         ));
     }
     let mut signals = Signals::install(Children::Server)?;
-    let client = client_of_owner(&args.instance.ask)?;
+    let nodes = Nodes::new(&args.instance.ask)?;
     let host = registration.address.as_deref().unwrap_or("127.0.0.1");
     if accepts(host, registration.port).await {
         let place = place(host, registration.port);
@@ -62,23 +61,28 @@ pub(super) async fn run(args: &ServiceRunArgs, registration: Registration) -> Re
         command.stdin(Stdio::null());
     }
     let child = command.process_group(0).spawn().map_err(failed)?;
-    let (passing, id) = (signals.pass_on(child.id()), definition.id());
+    let passing = signals.pass_on(child.id());
+    let mut listing = Listing {
+        nodes,
+        definition,
+        registration,
+        is_remote: None,
+        was_listed: false,
+    };
     tokio::select! {
         biased;
-        code = serve(args, &client, (&registration, &id), child, &mut signals) => code,
+        code = serve(args, &mut listing, child, &mut signals) => code,
         never = passing => match never {},
     }
 }
 
 async fn serve(
     args: &ServiceRunArgs,
-    client: &Client,
-    (registration, id): (&Registration, &str),
+    listing: &mut Listing,
     mut child: Child,
     signals: &mut Signals,
 ) -> Result<u8, Failure> {
     let mut group = Group::of(&child);
-    let was_listed = Cell::new(false);
     // Each branch drops the others, and with them the instance.
     let refusal = tokio::select! {
         ended = child.wait() => {
@@ -88,15 +92,16 @@ async fn serve(
                     // A supervisor can send its signal to both processes.
                     biased;
                     () = signals.leave() => {}
-                    () = leave_down(&args.instance.ask, (registration, id), end, was_listed.get()) => {}
+                    () = listing.leave_down(end) => {}
                 }
             }
             return Ok(end.code());
         }
-        Err(refusal) = keep_listed(client.clone(), &args.instance.ask, (registration, id), &was_listed) => Some(refusal),
+        Err(refusal) = listing.keep() => Some(refusal),
         () = signals.leave() => None,
     };
-    if was_listed.get() {
+    if listing.was_listed {
+        let id = listing.definition.id();
         say(&format!("{id} is removed; stopping it in {:?}", args.drain));
         let _ = timeout(args.drain, child.wait()).await;
     }
@@ -107,121 +112,141 @@ async fn serve(
     refusal.map_or(Ok(code), |refusal| Err(refusal.into()))
 }
 
-async fn leave_down(
-    ask: &Ask,
-    (registration, id): (&Registration, &str),
-    end: End,
+/// The instance of the command.
+struct Listing {
+    nodes: Nodes,
+    definition: Definition,
+    registration: Registration,
+    /// Whether the node is on another host. `None` until its name is looked up.
+    is_remote: Option<bool>,
     was_listed: bool,
-) {
-    // The token may have changed since the start.
-    let recording = async {
-        let client = client_of_owner(ask).ok()?;
-        if !was_listed && let Some(id) = crash::predecessor(&client, &registration.name, id).await {
-            _ = client.deregister(&id).await;
-        }
-        crash::record(&client, registration, id, end).await.ok()
-    };
-    say(&match timeout(TAKEN_MAX, recording).await {
-        Ok(Some(())) => format!(
-            "{id} has ended with {end}, and is down until it returns: \"dui service deregister\" dismisses it"
-        ),
-        _ => format!("{id} has ended with {end}, and the node has not recorded that"),
-    });
 }
 
-/// Ends only if the node refuses the first registration. Once the command has served, nothing that
-/// happens to the node stops it.
-async fn keep_listed(
-    mut client: Client,
-    ask: &Ask,
-    (registration, id): (&Registration, &str),
-    was_listed: &Cell<bool>,
-) -> Result<Infallible, Error> {
-    let (mut told, mut first_refusal) = (String::new(), None);
-    loop {
-        let error = match hold(&client, (registration, id), was_listed).await {
-            Ok(()) => {
-                told.clear();
-                None
+impl Listing {
+    async fn leave_down(&mut self, end: End) {
+        let recording = async {
+            let is_remote = self.locate().await.ok()?;
+            // The token may have changed since the start.
+            self.nodes.go_on(true);
+            let (client, id) = (&self.nodes.client, self.definition.id());
+            if !self.was_listed
+                && let Some(id) = crash::predecessor(client, &self.registration.name, &id).await
+            {
+                _ = client.deregister(&id).await;
             }
-            Err(error) => Some(error),
+            crash::record(client, (&self.registration, &id), end, is_remote)
+                .await
+                .ok()
         };
-        if let Some(error) = error {
-            if let (Error::Problem(problem), false) = (&error, was_listed.get()) {
+        let (recorded, id) = (timeout(TAKEN_MAX, recording).await, self.definition.id());
+        say(&match recorded {
+            Ok(Some(())) => format!(
+                "{id} has ended with {end}, and is down until it returns: \"dui service deregister\" dismisses it"
+            ),
+            _ => format!("{id} has ended with {end}, and the node has not recorded that"),
+        });
+    }
+
+    /// Ends only if the node refuses the first registration. Once the command has served, nothing
+    /// that happens to the node stops it.
+    async fn keep(&mut self) -> Result<Infallible, Error> {
+        let (mut told, mut first_refusal) = (String::new(), None);
+        loop {
+            let error = self.hold().await.err();
+            if let (Some(Error::Problem(problem)), false) = (&error, self.was_listed) {
                 let waited = first_refusal.get_or_insert_with(Instant::now).elapsed();
                 let may_pass = matches!(problem.status, 429 | 503)
                     || problem.is(Code::InstanceTaken) && waited < TAKEN_MAX;
                 if !may_pass {
-                    return Err(error);
+                    return Err(Error::Problem(problem.clone()));
                 }
             }
             // The token file may have changed, or the host has joined anew.
-            if error.is(Code::WrongToken)
-                || error.is(Code::NoToken)
-                || matches!(error, Error::Untrusted { .. })
-            {
-                let is_same = |new: &Client| new.address() == client.address();
-                client = client_of_owner(ask).ok().filter(is_same).unwrap_or(client);
+            self.nodes.go_on(error.as_ref().is_some_and(|it| {
+                it.is(Code::WrongToken)
+                    || it.is(Code::NoToken)
+                    || matches!(it, Error::Untrusted { .. })
+            }));
+            let text = error.map(|it| format!("cannot register, and keeps trying: {it}"));
+            if let Some(text) = text.as_ref().filter(|it| **it != told) {
+                say(text);
             }
-            let text = format!("cannot register, and keeps trying: {error}");
-            if text != told {
-                say(&text);
-                told = text;
-            }
+            told = text.unwrap_or_default();
+            sleep(RETRY).await;
         }
-        sleep(RETRY).await;
     }
-}
 
-/// Holds the instance until the node ends that.
-async fn hold(
-    client: &Client,
-    (registration, id): (&Registration, &str),
-    was_listed: &Cell<bool>,
-) -> Result<(), Error> {
-    // Later, the port is not tried again: a busy process must not lose its place.
-    if !was_listed.get() {
-        let host = match &registration.address {
-            Some(host) => host.clone(),
-            None => {
-                let address = client.this().await?.member.address;
-                address
-                    .parse()
-                    .map_or(address, |it: SocketAddr| it.ip().to_string())
-            }
-        };
-        if timeout(SLOW_START, opened(&host, registration.port))
-            .await
-            .is_err()
-        {
-            let place = place(&host, registration.port);
-            say(&format!(
-                "waiting until {place} accepts connections: the command must listen there"
-            ));
-            opened(&host, registration.port).await;
+    /// Returns whether the node is on another host. The instance then gets an address and an id of
+    /// its own.
+    async fn locate(&mut self) -> Result<bool, Error> {
+        if let Some(is_remote) = self.is_remote {
+            return Ok(is_remote);
         }
+        let own = self.nodes.own_address().await.map_err(|why| {
+            let address = self.nodes.client.address().into();
+            Error::Unreachable { address, why }
+        })?;
+        if let Some(ip) = own {
+            self.definition.place_at(ip);
+            self.registration.id.clone_from(&self.definition.id);
+            self.registration
+                .address
+                .clone_from(&self.definition.address);
+        }
+        Ok(*self.is_remote.insert(own.is_some()))
     }
-    // Other nodes can list the instance before the answer is here, so a signal meanwhile drains too.
-    let before = was_listed.replace(true);
-    let predecessor = match before {
-        true => None,
-        false => crash::predecessor(client, &registration.name, id).await,
-    };
-    // A second run with the same id is a mistake, and its crash would count for the first one.
-    let held = client.hold_alone(registration).await;
-    let mut held = held.inspect_err(|_| was_listed.set(before))?;
-    let it = held.instance();
-    say(&format!(
-        "{} is registered at {}, as {}",
-        it.id,
-        it.node,
-        place(&it.address, it.port)
-    ));
-    if let Some(id) = predecessor {
-        _ = client.deregister(&id).await;
+
+    /// Holds the instance until the node ends that.
+    async fn hold(&mut self) -> Result<(), Error> {
+        let is_remote = self.locate().await?;
+        let (client, registration) = (&self.nodes.client, &self.registration);
+        // Later, the port is not tried again: a busy process must not lose its place.
+        if !self.was_listed {
+            let host = match &registration.address {
+                Some(host) => host.clone(),
+                None => {
+                    let address = client.this().await?.member.address;
+                    address
+                        .parse()
+                        .map_or(address, |it: SocketAddr| it.ip().to_string())
+                }
+            };
+            if timeout(SLOW_START, opened(&host, registration.port))
+                .await
+                .is_err()
+            {
+                let place = place(&host, registration.port);
+                say(&format!(
+                    "waiting until {place} accepts connections: the command must listen there"
+                ));
+                opened(&host, registration.port).await;
+            }
+        }
+        // Other nodes can list the instance before the answer is here, so a signal meanwhile drains too.
+        let before = std::mem::replace(&mut self.was_listed, true);
+        let predecessor = match before {
+            true => None,
+            false => crash::predecessor(client, &registration.name, &self.definition.id()).await,
+        };
+        // A second run with the same id is a mistake, and its crash would count for the first one.
+        let held = client.hold_alone(registration).await;
+        let mut held = held.inspect_err(|_| self.was_listed = before)?;
+        let it = held.instance().clone();
+        say(&format!(
+            "{} is registered at {}, as {}",
+            it.id,
+            it.node,
+            place(&it.address, it.port)
+        ));
+        if let Some(id) = predecessor {
+            _ = client.deregister(&id).await;
+        }
+        tokio::select! {
+            () = held.ended() => {}
+            () = self.nodes.down(&it.node_id), if is_remote => {}
+        }
+        Ok(())
     }
-    held.ended().await;
-    Ok(())
 }
 
 async fn opened(host: &str, port: u16) {

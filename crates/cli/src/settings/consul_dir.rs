@@ -8,8 +8,6 @@ use dui::files::text_file;
 use dui_api::ConsulFiles;
 use dui_services::catalog::Definition;
 
-use super::service::check_commands;
-
 const FILE_BYTES_MAX: u64 = 4 << 20;
 const INSTANCES_MAX: usize = 1_000;
 
@@ -21,7 +19,6 @@ pub(super) fn read(dir: &Path, all: &mut Vec<Definition>) -> Result<(), String> 
         add(&mut files, &path).map_err(|why| at(&path, why))?;
     }
     for it in files.finish().map_err(|why| at(dir, why))? {
-        check_commands(&it)?;
         if all.len() == INSTANCES_MAX {
             return Err(at(
                 dir,

@@ -228,7 +228,9 @@ pub(crate) fn load(
     variable: &dyn Fn(&str) -> Option<String>,
     config: Option<&Path>,
 ) -> Result<Loaded, Vec<String>> {
-    let variable = |name: &str| variable(name).filter(|text| !text.is_empty());
+    let variable = |name: &str| {
+        variable(name).filter(|text| !text.is_empty() && !unknown::is_link(name, text))
+    };
     let (mut lines, mut instances) = (BTreeMap::new(), Vec::new());
     if let Some(path) = config {
         let contents = file::read(path)?;
@@ -282,9 +284,6 @@ pub(crate) fn load(
         config = config.key(key);
     }
     if let Some(script) = settings.backup_command.value.clone() {
-        if let Some(reason) = backup::command::refusal() {
-            return Err(vec![reason.into()]);
-        }
         config = config.backup_command(script, backup::command::run);
     }
     config = match &flags.1 {

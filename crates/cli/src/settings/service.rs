@@ -45,19 +45,7 @@ fn instance(table: &DeValue<'_>, earlier: &[Definition]) -> Result<Definition, S
     {
         return Err("an instance stays while it is in this file: remove deregister_after".into());
     }
-    check_commands(&it).map(|()| it)
-}
-
-/// PID 1 reaps every child, so the exit codes would be lost.
-pub(super) fn check_commands(it: &Definition) -> Result<(), String> {
-    if std::process::id() == 1 && it.checks.iter().any(|check| check.command.is_some()) {
-        return Err(
-            "a node that checks by a command cannot be the first process of a container: use \
-             docker run --init"
-                .into(),
-        );
-    }
-    Ok(())
+    Ok(it)
 }
 
 fn json(value: &DeValue<'_>) -> Json {

@@ -81,7 +81,13 @@ fn is_of_kubernetes(name: &str, value: &OsString) -> bool {
     name.ends_with("_SERVICE_HOST")
         || name.contains("_SERVICE_PORT")
         || port.is_some_and(|port| port.starts_with(|c: char| c.is_ascii_digit()))
-        || (name.ends_with("_PORT") && value.to_string_lossy().contains("://"))
+        || is_link(name, &value.to_string_lossy())
+}
+
+/// For a Service `dui-dns`, Kubernetes gives each pod `DUI_DNS_PORT=udp://10.96.0.7:8600`.
+pub(super) fn is_link(name: &str, value: &str) -> bool {
+    let protocol = value.split_once("://").map(|it| it.0);
+    name.ends_with("_PORT") && matches!(protocol, Some("tcp" | "udp" | "sctp"))
 }
 
 #[cfg(test)]

@@ -40,6 +40,8 @@ const PIECE_TIMEOUT: Duration = Duration::from_secs(120);
 const ABANDONED: Duration = Duration::from_secs(3_600);
 /// How far the clocks of nodes that share a directory may differ.
 const SKEW_MAX: Duration = Duration::from_secs(60);
+/// For this time, the backups of an earlier cluster are a condition.
+const EARLIER_FOR: Duration = Duration::from_hours(24);
 const STAMP: &str = "%Y%m%dT%H%M%SZ";
 
 /// The scheduled backups of a node.
@@ -53,6 +55,8 @@ pub(crate) struct Schedule {
     future: BTreeMap<Saved, Instant>,
     /// The newest complete backup of the current cluster.
     newest: watch::Sender<PathBuf>,
+    /// When it found only the backups of another cluster, beside a cluster that has begun empty.
+    found_earlier: Option<Instant>,
 }
 
 /// A backup in the directory.
@@ -71,6 +75,7 @@ impl Schedule {
             keep: config.backup_keep.get() as usize,
             future: BTreeMap::new(),
             newest: watch::Sender::default(),
+            found_earlier: None,
         })
     }
 
@@ -122,6 +127,7 @@ impl Schedule {
         let cluster = format!("{:016x}", header.cluster_id);
         let saved = self.apart(Self::list).await?;
         self.note_future(&saved);
+        self.note_earlier_life(handle, &saved, &cluster).await;
         saved
             .iter()
             .rfind(|it| self.counts(it, &cluster))
@@ -144,6 +150,21 @@ impl Schedule {
         self.announce(&new);
         self.apart(move |this| this.prune(&new)).await?;
         Ok(made)
+    }
+
+    async fn note_earlier_life(&mut self, handle: &Handle, saved: &[Saved], cluster: &str) {
+        let are_foreign = !saved.is_empty() && saved.iter().all(|it| it.cluster != cluster);
+        if are_foreign && handle.has_begun_empty().await {
+            self.found_earlier.get_or_insert_with(Instant::now);
+        }
+        let is_recent = self
+            .found_earlier
+            .is_some_and(|it| it.elapsed() < EARLIER_FOR);
+        let why = is_recent.then(|| {
+            let dir = self.dir.display();
+            format!("this cluster has begun empty, and {dir} has backups of an earlier one")
+        });
+        handle.note_earlier_life("backups", why.as_deref(), Duration::ZERO);
     }
 
     fn announce(&self, saved: &Saved) {
@@ -329,6 +350,7 @@ mod tests {
             keep: 2,
             future: BTreeMap::new(),
             newest: watch::Sender::default(),
+            found_earlier: None,
         };
         schedule.prune(&Saved::named(new).unwrap()).unwrap();
         let left = fs::read_dir(dir.path()).unwrap();
@@ -352,6 +374,7 @@ mod tests {
             keep: 2,
             future: [(reached.clone(), now), (real.clone(), now)].into(),
             newest: watch::Sender::default(),
+            found_earlier: None,
         };
         let all = [reached, real, ahead];
         schedule.note_future(&all);

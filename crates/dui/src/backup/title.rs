@@ -1,6 +1,7 @@
 //! Title: learns what a backup holds from its beginning, while its pieces pass by.
 
 use dui_node::consensus::backup::Loading;
+use dui_node::consensus::ids::ClusterId;
 
 /// Follows a backup.
 #[derive(Default)]
@@ -13,9 +14,19 @@ impl Title {
     /// Takes note of the next piece. Only the pieces up to the first entries are decoded.
     pub fn read(&mut self, piece: &[u8]) {
         self.bytes += piece.len() as u64;
-        if self.beginning.entries_revision().is_none() && !self.beginning.has_state() {
+        if !self.is_read() {
             self.beginning.read(piece);
         }
+    }
+
+    /// Whether further pieces add nothing to the title.
+    pub fn is_read(&self) -> bool {
+        self.beginning.entries_revision().is_some() || self.beginning.has_state()
+    }
+
+    /// The id of the cluster, and the Unix time of the backup in ms.
+    pub fn origin(&self) -> Option<(ClusterId, u64)> {
+        self.beginning.origin()
     }
 
     /// Whether the backup has the shared entries.

@@ -65,7 +65,7 @@ pub fn read(path: &Path) -> KeyFile {
 
 /// Checks the permissions of the key file. Returns an error if other users can write
 /// the file. Returns a warning if they can read it, or if it belongs to another user.
-pub(super) fn judge(path: &Path, found: &Metadata) -> Result<Option<String>, String> {
+pub(crate) fn judge(path: &Path, found: &Metadata) -> Result<Option<String>, String> {
     let place = path.display();
     let Some(mode) = permissions(found) else {
         return Ok(None);

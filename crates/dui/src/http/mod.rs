@@ -22,7 +22,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 pub(crate) use self::host::Host;
-use self::host::{Renewer, Settled};
+use self::host::{Renewer, Settled, weigh_evidence};
 use self::listeners::{Listeners, Mover};
 use self::tls_files::TlsFiles;
 use self::token_file::TokenFile;
@@ -106,6 +106,17 @@ impl Opened {
         reloader: &mut Reloader,
     ) -> Result<Guarded, String> {
         let Self { ports, tokens, tls } = self;
+        let mut tasks = JoinSet::new();
+        if let Some(weighing) = host
+            .as_ref()
+            .and_then(|it| weigh_evidence(it, config, node))
+        {
+            tasks.spawn(
+                node.duty("look for an earlier cluster")
+                    .once(weighing)
+                    .run(),
+            );
+        }
         let settings = dui_api::Settings {
             open: config.http.api_insecure,
             metrics_token: config.http.metrics_token,
@@ -122,7 +133,6 @@ impl Opened {
         if let Some(url) = config.http.advertise_client_url.clone() {
             app.advertise_client_url(url);
         }
-        let mut tasks = JoinSet::new();
         if tokens.is_some() || host.is_some() {
             owner::serve(app.clone(), ports.client.address, &mut tasks);
         }

@@ -10,6 +10,6 @@ mod rules;
 mod state;
 
 pub use rotation::{PATIENCE, Rotation, keys_at};
-pub use rows::{Host, Invitation, Patch, Standing, Token, TokenList};
+pub use rows::{Host, Invitation, Patch, Revoked, Standing, Token, TokenList};
 pub use rules::{Edit, Refused, Retired, Target, Visit, World};
 pub use state::Roster;

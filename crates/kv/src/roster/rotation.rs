@@ -44,6 +44,13 @@ impl Rotation {
         Self { goal, ..self }
     }
 
+    /// A step that no cluster can have reached by this time, unless this one is past it. A rotation
+    /// has three steps, and takes longer than a millisecond.
+    pub(super) fn beyond(self, time_ms: u64) -> Option<Self> {
+        let step = time_ms.checked_mul(3).filter(|it| *it > self.goal)?;
+        Some(Self { step, goal: step })
+    }
+
     /// Whether the first key is being replaced, and is still in use.
     pub(super) fn is_first(self) -> bool {
         self.steps_left() > 0 && keys_at(self.step).contains(&0)

@@ -32,6 +32,7 @@ pub struct Invitation {
     pub is_manager: bool,
     #[prost(uint64, tag = "3")]
     pub created_ms: u64,
+    /// A revocation moves it forward, but never before a join that the invitation has admitted.
     #[prost(uint64, tag = "4")]
     pub expires_ms: u64,
     #[prost(uint32, optional, tag = "5")]
@@ -85,6 +86,18 @@ pub struct Standing {
     /// The ids of the hosts that were expelled last.
     #[prost(string, repeated, tag = "3")]
     pub expelled: Vec<String>,
+    /// The oldest revoked invitations. A roster that begins anew has the first one open again.
+    #[prost(message, repeated, tag = "4")]
+    pub revoked: Vec<Revoked>,
+}
+
+/// The end of an invitation. A host that has used it later did so in another life of the cluster.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Revoked {
+    #[prost(string, tag = "1")]
+    pub id: String,
+    #[prost(uint64, tag = "2")]
+    pub ended_ms: u64,
 }
 
 /// The part of the roster that every node keeps.

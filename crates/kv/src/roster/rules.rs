@@ -71,6 +71,10 @@ pub struct Visit {
     /// The id of the workers' invitation that was made with the secrets. A new roster begins with it.
     #[prost(string, optional, tag = "6")]
     pub first_invitation: Option<String>,
+    /// The loopback address of the connection, if a sidecar hides the worker. The address in `host` is
+    /// then only its word.
+    #[prost(string, optional, tag = "7")]
+    pub seen_at: Option<String>,
 }
 
 /// The host that an operator means.
@@ -125,14 +129,18 @@ impl Roster {
             }
             Edit::Invite(invitation) => self.invite(invitation, world.now_ms, &mut patch)?,
             Edit::RevokeInvitation(id) if self.invitations.contains_key(&**id) => {
-                self.revoke(id, &mut patch)
+                self.revoke_now(id, world.now_ms, &mut patch)
             }
             Edit::RevokeInvitation(_) => {
                 let why = "there is no invitation with this id: see \"dui invite list\"";
                 return Err(Refused::new("unknown_invitation", why));
             }
             Edit::Visit(visit) if visit.authority == self.authority => {
-                self.visit(visit, world, &mut patch)?
+                self.visit(visit, world, &mut patch)?;
+                // A seal, or release 0.4.0, has expelled these without a time.
+                for host in self.expelled() {
+                    self.revoke_now(&host.invitation, world.now_ms, &mut patch);
+                }
             }
             Edit::Visit(visit) => {
                 patch.authority = Some(visit.authority.clone());
@@ -160,6 +168,9 @@ impl Roster {
                 let hosts = self.named(target, world)?;
                 patch.rotation = self.leap(&hosts, world);
                 for host in hosts {
+                    if !self.is_expelled(&host.id) {
+                        self.revoke_now(&host.invitation, world.now_ms, &mut patch);
+                    }
                     self.expel(&host.id, &mut patch);
                 }
             }
@@ -331,19 +342,49 @@ impl Roster {
         Ok(())
     }
 
-    fn revoke(&self, id: &str, patch: &mut Patch) {
-        let open = self.invitations.get(id).filter(|it| !it.is_revoked);
-        patch.invitations.extend(open.map(|it| Invitation {
+    /// Whatever the clocks were, no host that the invitation has admitted counts as too late.
+    fn revoke_now(&self, id: &str, now_ms: u64, patch: &mut Patch) {
+        let has_no_end = |it: &Invitation| !it.is_revoked || it.expires_ms == LAST_MS;
+        if self.invitations.get(id).is_some_and(|it| has_no_end(it)) {
+            let admitted = self.hosts.values().filter(|it| it.invitation == id);
+            let ended_ms = admitted.map(|it| it.joined_ms).fold(now_ms, u64::max);
+            self.revoke(id, ended_ms, patch);
+        }
+    }
+
+    /// With `ended_ms` at the maximum, the time of the revocation is unknown.
+    fn revoke(&self, id: &str, ended_ms: u64, patch: &mut Patch) {
+        let Some(old) = self.invitation(id, patch) else {
+            return;
+        };
+        let new = Invitation {
             is_revoked: true,
-            ..Invitation::clone(it)
-        }));
+            expires_ms: old.expires_ms.min(ended_ms),
+            ..old.clone()
+        };
+        if new != *old {
+            patch.invitations.push(new);
+        }
+    }
+
+    /// As it is after `patch`.
+    fn invitation<'a>(&'a self, id: &str, patch: &'a Patch) -> Option<&'a Invitation> {
+        let changed = patch.invitations.iter().rfind(|it| it.id == id);
+        changed.or_else(|| self.invitations.get(id).map(|it| &**it))
+    }
+
+    /// Whether a host has used its invitation after the end. A cluster that had begun anew has let it in.
+    fn is_too_late(&self, host: &Host, patch: &Patch) -> bool {
+        let invitation = self.invitation(&host.invitation, patch);
+        invitation.is_some_and(|it| it.is_revoked && host.joined_ms > it.expires_ms)
     }
 
     fn expel(&self, id: &str, patch: &mut Patch) {
         if !self.is_expelled(id) {
             patch.expelled.push(id.into());
             patch.rotation = Some(patch.rotation.unwrap_or(self.rotation).begun());
-            self.revoke(self.host(id).map_or("", |it| &it.invitation), patch);
+            let invitation = self.host(id).map_or("", |it| &it.invitation);
+            self.revoke(invitation, u64::MAX, patch);
         }
     }
 
@@ -360,13 +401,25 @@ impl Roster {
         };
         if let Some(standing) = &visit.standing {
             self.catch_up(standing, patch);
+            if known.is_none() && self.is_too_late(&host, patch) {
+                // It gets a row, so that its node is forgotten.
+                self.expel(&host.id, patch);
+            }
         }
         // The backup cannot know which of them were revoked later.
         if visit.has_restored && host.is_manager && known.is_none() {
+            // With these secrets, an empty cluster may have given the backup's key to an expelled host.
+            if host.is_prepared() {
+                let rotation = patch.rotation.unwrap_or(self.rotation);
+                patch.rotation = rotation.beyond(world.now_ms).or(patch.rotation);
+            }
             host.invitation.clear();
-            self.invitations
-                .keys()
-                .for_each(|id| self.revoke(id, patch));
+            // Release 0.4.0 has not noted when it revoked one, but that was before the backup.
+            let latest_ms = self.hosts.values().map(|it| it.joined_ms).max();
+            for it in self.invitations() {
+                let ended_ms = latest_ms.filter(|_| it.is_revoked && it.expires_ms == LAST_MS);
+                self.revoke(&it.id, ended_ms.unwrap_or(u64::MAX), patch);
+            }
         }
         // Expelling a host forgets its node, so it must not claim that of another.
         if host.node != said.node
@@ -375,7 +428,11 @@ impl Roster {
         {
             host.node.clone_from(&said.node);
         }
-        host.ip.clone_from(&said.ip);
+        // No worker may talk its way to a certificate for the address of a manager.
+        let is_there = |it: &Host| it.ip == said.ip && (world.is_live)(&it.node);
+        let is_taken = |_: &&String| self.token_list().managers.iter().any(is_there);
+        let seen = visit.seen_at.as_ref().filter(is_taken);
+        host.ip.clone_from(seen.unwrap_or(&said.ip));
         (host.client_port, host.peer_port) = (said.client_port, said.peer_port);
         if host.is_manager {
             let invited = self
@@ -459,6 +516,13 @@ impl Roster {
         for id in &standing.expelled {
             self.expel(id, patch);
         }
+        for it in &standing.revoked {
+            self.revoke(&it.id, it.ended_ms, patch);
+        }
+        if !patch.invitations.is_empty() {
+            let late = Vec::from_iter(self.hosts().filter(|it| self.is_too_late(it, patch)));
+            late.into_iter().for_each(|it| self.expel(&it.id, patch));
+        }
     }
 
     /// Only the seals of earlier hosts tell a restored roster which keys the lost cluster has used.
@@ -473,12 +537,10 @@ impl Roster {
         let (gone, staying): (Vec<_>, Vec<_>) = (self.hosts())
             .filter(|it| it.joined_ms < restored_ms)
             .partition(|it| going.contains(it));
-        // A rotation has three steps, and takes longer than a millisecond.
-        let step = restored_ms.checked_mul(3)?;
         let is_blind = founders.clone().any(|it| it.joined_ms < restored_ms)
             && !staying.iter().any(|it| (world.is_live)(&it.node));
-        (is_blind && (going.is_empty() || !gone.is_empty()) && step > self.rotation.goal)
-            .then_some(Rotation { step, goal: step })
+        let leapt = self.rotation.beyond(restored_ms);
+        leapt.filter(|_| is_blind && (going.is_empty() || !gone.is_empty()))
     }
 
     /// The row that a full roster gives up. If its host returns, the seal lets it in.

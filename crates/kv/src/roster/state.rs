@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::rotation::Rotation;
-use super::rows::{Host, Invitation, Patch, Standing, Token, TokenList};
+use super::rows::{Host, Invitation, Patch, Revoked, Standing, Token, TokenList};
 
 /// How many expelled hosts a standing names.
 pub(super) const RECALLED_MAX: usize = 64;
+/// How many revoked invitations it names.
+const REVOKED_MAX: usize = 8;
 
 type Table<T> = BTreeMap<Arc<str>, Arc<T>>;
 
@@ -61,11 +63,27 @@ impl Roster {
 
     /// What a host may know now. `None` if it is unknown or expelled.
     pub fn standing(&self, id: &str) -> Option<Standing> {
+        let mut revoked = Vec::from_iter(self.invitations().filter(|it| it.is_revoked));
+        revoked.sort_by_key(|it| it.created_ms);
+        let revoked = revoked.into_iter().take(REVOKED_MAX).map(|it| Revoked {
+            id: it.id.clone(),
+            ended_ms: it.expires_ms,
+        });
         Some(Standing {
+            revoked: revoked.collect(),
             host: self.host(id).filter(|_| !self.is_expelled(id))?.clone(),
             step: self.rotation.step,
             expelled: self.last_expelled(RECALLED_MAX),
         })
+    }
+
+    /// How many hosts have a row although no invitation of this roster has admitted them. Their seals
+    /// are of an earlier life of the cluster, or of the time after its backup.
+    pub fn strangers(&self) -> usize {
+        let is_invited = |it: &&Arc<Host>| !it.invitation.is_empty() && !it.is_prepared();
+        let uses: usize = self.invitations().map(|it| it.uses as usize).sum();
+        let invited = self.hosts.values().filter(is_invited);
+        invited.count().saturating_sub(uses)
     }
 
     pub(super) fn host(&self, id: &str) -> Option<&Host> {

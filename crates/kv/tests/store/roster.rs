@@ -134,7 +134,10 @@ fn an_invitation_ends_in_three_ways_but_not_for_a_host_whose_answer_was_lost() {
     refused(leader.joins(host("bo"), "any"), "expired");
     leader.edit(Edit::RevokeInvitation("any".into())).unwrap();
     refused(leader.joins(host("bo"), "any"), "revoked");
-    assert_eq!(leader.joins(host("ann"), "once").unwrap(), ann.unwrap());
+    let again = leader.joins(host("ann"), "once").unwrap();
+    assert_eq!(again.revoked[0].id, "any");
+    let revoked = Vec::new();
+    assert_eq!(Standing { revoked, ..again }, ann.unwrap());
 }
 
 #[test]
@@ -379,9 +382,36 @@ fn a_restore_ends_all_invitations() {
         standing,
         has_restored: true,
         may_rename: false,
+        seen_at: None,
     };
     leader.edit(Edit::Visit(visit.into())).unwrap();
     refused(leader.joins(host("thief"), "any"), "revoked");
+}
+
+#[test]
+fn an_expulsion_gives_an_end_to_an_endless_invitation_that_a_restore_has_revoked() {
+    let mut leader = Leader::founded();
+    let endless = Invitation {
+        id: "endless".into(),
+        expires_ms: 7_258_118_400_000,
+        ..Invitation::default()
+    };
+    leader.edit(Edit::Invite(endless)).unwrap();
+    let honest = leader.joins(host("ann"), "endless").unwrap();
+    leader.joins(host("thief"), "endless").unwrap();
+    let mut restorer = Visit {
+        authority: "ours".into(),
+        has_restored: true,
+        ..Visit::default()
+    };
+    (restorer.host.id, restorer.host.is_manager) = ("new".into(), true);
+    restorer.standing.get_or_insert_default().host = restorer.host.clone();
+    leader.edit(Edit::Visit(restorer.into())).unwrap();
+    leader.now_ms = 50;
+    leader.expel("thief").unwrap();
+    let revoked = leader.returns(&honest).unwrap().revoked;
+    let ended = revoked.iter().find(|it| it.id == "endless").unwrap();
+    assert_eq!(ended.ended_ms, 50);
 }
 
 #[test]

@@ -216,6 +216,8 @@ pub struct Join {
     pub(crate) compared: Vec<NodeId>,
     /// The news of another cluster that runs. A manager does not adopt such news.
     pub(crate) rival: Option<LeaderNews>,
+    /// Why this manager takes part in no new proposal.
+    pub(crate) bar: Option<String>,
     pub(crate) bugs: Bugs,
 }
 
@@ -242,6 +244,7 @@ impl Join {
             copies: Copies::default(),
             compared: Vec::new(),
             rival: None,
+            bar: None,
             bugs: Bugs::default(),
         }
     }
@@ -270,7 +273,7 @@ impl Join {
         departing: bool,
     ) -> ManagerStatus {
         ManagerStatus {
-            expect: self.setup.expect.unwrap_or(0),
+            expect: self.expect().unwrap_or(0),
             fresh: bootstrap.is_fresh() && !departing,
             // A leaving manager must not become a voter, so it reports no cluster.
             member: bootstrap.record().member.filter(|_| !departing),
@@ -363,7 +366,7 @@ impl Join {
         let alive = state == Some(MemberState::Alive);
         let count = u32::try_from(proposal.voters().len()).ok();
         let alike = kind.is_none_or(|kind| kind.ephemeral == self.setup.ephemeral);
-        let expected = self.setup.expect == count && alike;
+        let expected = self.expect() == count && alike;
         let counts = self.setup.manager && (expected || message != Message::Propose);
         counts.then_some((alive || proposer == self.setup.me) && expected)
     }
@@ -502,6 +505,10 @@ impl Join {
 
     // --- helpers ---
 
+    fn expect(&self) -> Option<u32> {
+        self.setup.expect.filter(|_| self.bar.is_none())
+    }
+
     /// The next actions of a manager that holds a proposal.
     fn wait_for_decision(&mut self, group: OwnGroup<'_>, observed: &Observed) -> Vec<JoinAction> {
         if group.runs.is_none() {
@@ -573,6 +580,10 @@ impl Join {
             self.proposed = None;
             actions.push(JoinAction::Abort);
         }
+        let advice = match (advice, &self.bar) {
+            (Advice::Wait(_) | Advice::Propose(_), Some(why)) => Advice::Wait(why.clone()),
+            (advice, _) => advice,
+        };
         actions.push(match advice {
             Advice::Wait(why) => JoinAction::Explain(why),
             Advice::Join(cluster) => JoinAction::Join(cluster),

@@ -44,6 +44,16 @@ impl Manager {
         (self.followed, self.rivals.beside) = (Some(followed.news), followed.beside);
     }
 
+    /// Keeps this manager from founding a cluster, for this reason. It still joins one.
+    pub fn bar_founding(&mut self, why: Option<String>) {
+        self.join.bar = why;
+    }
+
+    /// Whether this manager must start again, to join the successor of its cluster.
+    pub fn needs_restart(&self) -> bool {
+        self.leaving.is_replaced
+    }
+
     /// Whether requests may go to the leader in the news of these facts.
     pub fn trusts(&self, facts: &Facts) -> bool {
         let observed = &facts.observed;

@@ -32,6 +32,10 @@ pub struct Health {
     #[serde(default)]
     #[doc(hidden)]
     pub backup_age: Option<Duration>,
+    /// The ids of failed workers in whose place others have joined. Only the leader knows them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub replaced: Vec<String>,
 }
 
 impl Health {
@@ -315,6 +319,9 @@ kinds! {
         "the log event backup_command_failed has its last output; the node tries again within 30 s";
     DutyFailing = "duty_failing", Node, "remove the cause. If the task has ended, restart the node";
     DiskSlow = "disk_slow", Node, "give the data directory a faster disk, or a disk of its own";
+    EarlierLife = "earlier_life", Node,
+        "start the managers that still have their data. If none has, empty the data directories \
+         of all managers, start one, and run \"dui restore\" there, with a backup or its directory";
     MembersFailed = "members_failed", Answer,
         "start it again. If it is gone for good, run \"dui forget {}\"";
     ServiceDown = "service_down", Answer, "\"dui services {}\" says why";

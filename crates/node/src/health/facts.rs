@@ -39,6 +39,7 @@ pub(super) struct Facts {
     /// Why duties fail.
     pub(super) failures: BTreeMap<Kind, Vec<String>>,
     pub(super) backup_age: Option<Duration>,
+    pub(super) replaced: Vec<String>,
     pub(super) is_starved: bool,
     /// The name of a leader that this node cannot reach directly, and that of the voter that relays.
     pub(super) detour: Option<(String, Option<String>)>,

@@ -1,7 +1,7 @@
 //! Gather: collects the facts of a running node. Nothing here waits for the disk, the network or
 //! the manager's task, because any of them may be what hangs.
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use dui_core::{Member, MemberState, NodeId, Now, Peer, Role};
 use dui_raft::group::{Fitness, Group};
@@ -97,6 +97,20 @@ impl Handle {
         self.monitor.notes().lagging = names;
     }
 
+    /// The list travels in answers of limited size, so it has only the latest failures.
+    pub(crate) fn note_replaced(&self, ids: &[dui_core::NodeId]) {
+        const REPLACED_MAX: usize = 256;
+        let latest = ids.iter().rev().take(REPLACED_MAX);
+        self.monitor.notes().replaced = latest.map(ToString::to_string).collect();
+    }
+
+    /// Tells the node what `witness` says of an earlier life of its cluster. It counts after `grace`.
+    #[doc(hidden)]
+    pub fn note_earlier_life(&self, witness: &str, why: Option<&str>, grace: Duration) {
+        let (key, from) = ((Kind::EarlierLife, witness.into()), clock::mono() + grace);
+        self.monitor.notes().failures.note(key, from, why);
+    }
+
     pub(crate) fn note_zone(&self, found: Option<(Severity, String)>) {
         self.monitor.notes().zone = found.map(|it| (it.0, brief(&it.1)));
     }
@@ -115,6 +129,7 @@ impl Handle {
         facts.backup_age = notes.last_backup.map(|it| it.elapsed().unwrap_or_default());
         facts.is_starved = is_starved();
         facts.lagging.clone_from(&notes.lagging);
+        facts.replaced.clone_from(&notes.replaced);
         facts.zone.clone_from(&notes.zone);
         facts.pressure.clone_from(&notes.pressure);
         facts.peer_port = self.monitor.peer_port.fill();

@@ -70,6 +70,7 @@ impl Memory {
             store: facts.replica.as_ref().map(|it| it.store),
             cluster_version: facts.replica.as_ref().map(|it| it.version),
             backup_age: facts.backup_age,
+            replaced: facts.replaced.clone(),
         };
         self.past.has_served |= health.ready && !facts.is_unsettled();
         (health, changes)

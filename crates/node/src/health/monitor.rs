@@ -41,6 +41,7 @@ pub(super) struct Notes {
     pub(super) last_backup: Option<SystemTime>,
     pub(super) patrol: Patrol,
     pub(super) lagging: Vec<String>,
+    pub(super) replaced: Vec<String>,
     pub(super) pressure: Pressure,
     pub(super) zone: Option<(Severity, String)>,
     pub(super) free_bytes: Option<u64>,

@@ -332,6 +332,7 @@ fn merge(own: &mut Health, other: Health) {
     own.store = own.store.or(other.store);
     own.cluster_version = own.cluster_version.or(other.cluster_version);
     own.backup_age = own.backup_age.into_iter().chain(other.backup_age).min();
+    own.replaced.extend(other.replaced);
     for new in other.conditions {
         let covers = |it: &Condition| it.name == new.name && it.severity >= new.severity;
         let is_common = matches!(new.scope(), Scope::Leader | Scope::Gossip | Scope::Cluster);

@@ -48,6 +48,30 @@ pub struct Recovered {
     pub records_unknown: u64,
 }
 
+#[doc(hidden)]
+impl Handle {
+    /// Keeps this manager from founding a cluster, for this reason. It still joins or restores one.
+    pub fn bar_founding(&self, why: Option<String>) {
+        *dui_core::mutex::lock(&self.managers.bar) = why;
+    }
+
+    /// Waits until this manager has given up its cluster for a recovered one. Its next start joins that.
+    pub async fn needs_restart(&self) {
+        _ = self
+            .managers
+            .needs_restart
+            .subscribe()
+            .wait_for(|it| *it)
+            .await;
+    }
+
+    /// Whether the cluster of this node has begun without data, as far as the node knows.
+    pub async fn has_begun_empty(&self) -> bool {
+        let news = self.leader().await.ok().and_then(|it| it.news);
+        news.is_some_and(|it| !ClusterId(it.cluster_id).is_successor())
+    }
+}
+
 impl Handle {
     /// Creates a new cluster from this manager's data, after most voters of the old cluster were
     /// lost permanently. No other manager takes part. If a majority of the voters is alive, this

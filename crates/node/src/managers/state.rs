@@ -18,7 +18,7 @@ use dui_managers::status::{RaftStatus, StoreMetrics};
 use dui_managers::zones::{Site, Survey};
 use dui_raft::group::{Fitness, Group};
 use dui_raft::repair::LogFault;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use super::view_history::ViewHistory;
 use crate::consistent::{Replica, Seen};
@@ -141,6 +141,9 @@ pub(crate) struct ManagersState {
     copies: Mutex<Copies>,
     pub(super) site: OnceLock<Site>,
     pub(super) holds_version: AtomicBool,
+    /// Why this manager must not found a cluster.
+    pub(super) bar: Mutex<Option<String>>,
+    pub(super) needs_restart: watch::Sender<bool>,
     /// The state that this node keeps for the consistent entries.
     pub(crate) replica: Arc<Replica>,
 }
@@ -175,6 +178,8 @@ impl ManagersState {
             copies: Mutex::default(),
             site: OnceLock::new(),
             holds_version: AtomicBool::new(false),
+            bar: Mutex::default(),
+            needs_restart: watch::Sender::default(),
             replica: Arc::new(replica),
         };
         (Arc::new(managers), received)
@@ -259,6 +264,9 @@ impl ManagersState {
             rivalry: manager.rivalry().map(Into::into),
             rewind: manager.rewind().map(Into::into),
         };
+        if manager.needs_restart() {
+            self.needs_restart.send_replace(true);
+        }
         let mut why = lock(&self.why);
         if *why != manager.why() {
             *why = manager.why().into();

@@ -1,10 +1,12 @@
 //! Small files: lets a crate above this one keep a file in the data directory.
 
+use std::fs::{OpenOptions, Permissions};
 use std::io;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 use std::sync::{Arc, Weak};
 
-use dui_disk::Disk;
+use dui_disk::{Disk, open_own};
 
 use super::{STATE_FILE, StorageError, Store};
 
@@ -23,6 +25,19 @@ impl SmallFiles {
     /// Replaces a file, durably and in one step.
     pub fn replace(&self, name: &'static str, bytes: Vec<u8>) -> io::Result<()> {
         self.store()?.replace(name, bytes)
+    }
+
+    /// Whether only the user of this process can use a file. It mends a mode that a platform has
+    /// widened, as the kubelet does for `fsGroup`.
+    pub fn make_private(&self, name: &'static str) -> io::Result<bool> {
+        let path = self.store()?.dir().join(name);
+        let file = open_own(&path, OpenOptions::new().read(true))?;
+        let found = file.metadata()?;
+        let is_own = found.uid() == nix::unistd::geteuid().as_raw();
+        if is_own && found.mode() & 0o077 != 0 {
+            file.set_permissions(Permissions::from_mode(0o600))?;
+        }
+        Ok(is_own)
     }
 
     /// Gives a file another name, under which the node no longer looks after it.

@@ -74,7 +74,8 @@ pub struct Chosen {
 pub enum Start<'a> {
     Run,
     Init,
-    Restore,
+    /// With the pin of its secrets, if it has some and their file is still there.
+    Restore(Option<[u8; 16]>),
     /// With secrets that have this pin.
     Prepared([u8; 16]),
     Join(&'a JoinToken),
@@ -87,6 +88,10 @@ pub enum Mismatch {
         "belongs to another cluster: pass another --data-dir, or remove this one if that cluster no longer needs it"
     )]
     OtherCluster,
+    #[error(
+        "has other secrets than the file of --secrets: pass the file with which it was set up. For a new cluster with these secrets, empty the directory"
+    )]
+    OtherSecrets,
     #[error("has a join that did not finish: run the line with \"dui join\" again")]
     Unfinished,
     #[error(
@@ -150,10 +155,13 @@ impl HostFile {
                 }
             }
             _ if !file.is_listed && !has_cluster => Ok(None),
+            (Start::Prepared(pin) | Start::Restore(Some(pin)), _) if pin != *file.pin => {
+                Err(Mismatch::OtherSecrets)
+            }
             (Start::Join(_) | Start::Prepared(_), _) => Err(Mismatch::OtherCluster),
             (_, Some(host)) if !host.invitation.is_empty() => Err(Mismatch::Joined),
-            (Start::Restore, _) if !file.restores => Err(Mismatch::NotEmpty),
-            (Start::Init | Start::Restore, _) => Ok(Some(file)),
+            (Start::Restore(_), _) if !file.restores => Err(Mismatch::NotEmpty),
+            (Start::Init | Start::Restore(_), _) => Ok(Some(file)),
         }
     }
 

@@ -7,6 +7,7 @@
 //! Each machine takes events by `handle_*`. Its shell then calls `poll` and carries the outputs out
 //! in order, until one says when to wake.
 
+pub mod evidence;
 pub mod file;
 pub mod follower;
 pub mod join;

@@ -8,6 +8,7 @@
 mod absent;
 pub(crate) mod notice;
 mod spread;
+mod successors;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -54,6 +55,7 @@ pub struct Rollout {
     known: Option<Known>,
     /// `None` on a node with key files, to which the hosts of a restored roster do not belong.
     absent: Option<Absent>,
+    successors: successors::Successors,
     outputs: VecDeque<Output>,
 }
 
@@ -74,6 +76,7 @@ impl Rollout {
             look_at: Mono::ZERO,
             known: None,
             absent: is_enrolled.then(Absent::default),
+            successors: successors::Successors::default(),
             outputs: VecDeque::new(),
         }
     }
@@ -99,6 +102,7 @@ impl Rollout {
         self.outputs.extend(gone.map(|it| Output::Forget(it.id)));
 
         let mut report = known.spread.look(now, &members);
+        report.replaced = self.successors.look(roster, &members);
         // A host that was stopped long ago is no member any more, but can start with its old list.
         let names = BTreeSet::from_iter(members.iter().map(|it| it.name.as_str()));
         let unlisted = roster

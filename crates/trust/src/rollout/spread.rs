@@ -49,6 +49,8 @@ pub struct Report {
     pub progress: Progress,
     /// Those of the waiting members that take too long.
     pub lagging: Vec<String>,
+    /// The failed workers in whose place others have joined.
+    pub replaced: Vec<NodeId>,
 }
 
 #[derive(Debug)]

@@ -8,6 +8,7 @@
 
 mod cluster;
 mod links;
+mod lives;
 mod prepared;
 mod shell;
 mod stories;

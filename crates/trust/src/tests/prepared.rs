@@ -16,7 +16,7 @@ const MANAGERS: usize = 3;
 
 impl Cluster {
     /// `dui init --secrets FILE --join NAME`.
-    fn start_prepared(&mut self, place: Place) {
+    pub(super) fn start_prepared(&mut self, place: Place) {
         if self.hosts[place].file.is_none() {
             let mut file = HostFile::new(self.dice.entropy(), Vec::new(), [0; 16]);
             let said = Host {
@@ -67,15 +67,16 @@ impl Cluster {
         }
     }
 
+    pub(super) fn is_in(&self, place: Place) -> bool {
+        self.leader()
+            .is_some_and(|leader| self.understands(place, leader))
+            && self
+                .stored_file(place)
+                .is_some_and(|it| self.roster.standing(&it.id()).is_some())
+    }
+
     fn is_whole(&self) -> bool {
-        let is_in = |it: Place| {
-            self.leader()
-                .is_some_and(|leader| self.understands(it, leader))
-                && self
-                    .stored_file(it)
-                    .is_some_and(|it| self.roster.standing(&it.id()).is_some())
-        };
-        (0..MANAGERS).chain([WORKERS]).all(is_in)
+        (0..MANAGERS).chain([WORKERS]).all(|it| self.is_in(it))
     }
 }
 

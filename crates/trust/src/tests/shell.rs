@@ -196,7 +196,7 @@ impl Cluster {
         }
     }
 
-    fn running(&mut self, place: Place) -> &mut Node {
+    pub(super) fn running(&mut self, place: Place) -> &mut Node {
         match &mut self.hosts[place].stage {
             Stage::Running(node) => node,
             _ => unreachable!("mail is for one life"),

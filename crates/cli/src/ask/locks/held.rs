@@ -44,6 +44,10 @@ pub(crate) async fn lock(args: LockArgs) -> Result<u8, Failure> {
         return Err(become_command(parent, args.files, &hold.command));
     }
     if let Some(pipe) = args.guard {
+        crate::parent::take_file_limit(args.files);
+        if args.to_stderr {
+            nix::unistd::dup2_stdout(std::io::stderr()).map_err(|it| failed(it.into()))?;
+        }
         return command_guard::stand(pipe, &hold.command).map_err(failed);
     }
     check_command(&hold)?;

@@ -28,6 +28,7 @@ use super::host_file::{read_secrets, secrets_text};
 use super::managers::Managers;
 use crate::config::{Config, Way, has_file};
 use crate::files::access::create;
+use crate::files::keys;
 
 const SECRETS_FILE: &str = "dui.secrets";
 const LINE_FILE: &str = "worker.join";
@@ -112,12 +113,7 @@ pub(super) async fn catch_up(file: HostFile) -> Option<HostFile> {
 /// Whether the names of the managers lead to enough others for a cluster without these `founders`.
 /// After a change of the key, this host would not hear that cluster in time.
 pub(super) async fn may_be_second(founders: u32, hosts: Vec<String>, own: IpAddr) -> bool {
-    let names = hosts.iter().filter(|it| it.parse::<IpAddr>().is_err());
-    let found = join_all(Vec::from_iter(
-        names.map(|it| timeout(LOOKUP_MAX, dui_node::addresses_of(it))),
-    ))
-    .await;
-    let all = found.into_iter().flatten().flatten().flatten();
+    let all = looked_up(&hosts, LOOKUP_MAX).await.into_iter();
     let all = BTreeSet::from_iter(
         all.filter(|it| it.is_ipv4() == own.is_ipv4() && !it.is_loopback())
             .chain([own]),
@@ -132,7 +128,21 @@ pub(super) async fn may_be_second(founders: u32, hosts: Vec<String>, own: IpAddr
     are_many
 }
 
+/// The addresses of the names among `hosts`.
+pub(super) async fn looked_up(hosts: &[String], time_max: Duration) -> Vec<IpAddr> {
+    let names = hosts.iter().filter(|it| it.parse::<IpAddr>().is_err());
+    let lookups = names.map(|it| timeout(time_max, dui_node::addresses_of(it)));
+    let found = join_all(Vec::from_iter(lookups)).await;
+    found.into_iter().flatten().flatten().flatten().collect()
+}
+
+/// Also warns of an open file. A refusal would stop a node whose platform sets the mode.
 pub(super) fn pin_of(secrets: &Path) -> Result<[u8; 16], String> {
+    if let Ok(found) = fs::metadata(secrets)
+        && let Some(reason) = keys::judge(secrets, &found).unwrap_or_else(Some)
+    {
+        tracing::warn!(target: "dui", event = "key_file_open", reason = format!("--secrets: {reason}"));
+    }
     Ok(digest(
         read_secrets(secrets)?.secrets.unwrap_or_default().ca(),
     ))

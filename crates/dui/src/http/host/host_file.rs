@@ -2,11 +2,13 @@
 
 use std::fs::File;
 use std::io::{ErrorKind, Read};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use dui_node::limited;
 use dui_trust::host::{HostFile, file};
 use dui_trust::messages::Credentials;
+use nix::unistd::{getegid, getgroups};
 
 use crate::config::HOST_FILE;
 use crate::files::access::{others_write, permissions, unreadable};
@@ -22,7 +24,11 @@ pub(super) fn read(dir: &Path) -> Result<Option<HostFile>, String> {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         file => file.map_err(failed)?,
     };
-    if permissions(&file.metadata().map_err(failed)?).is_some_and(others_write) {
+    // The kubelet opens all files of a volume to the group of the pod. The start takes that back.
+    let found = file.metadata().map_err(failed)?;
+    let mut groups = getgroups().into_iter().flatten().chain([getegid()]);
+    let of_group = 0o070 * u32::from(groups.any(|it| it.as_raw() == found.gid()));
+    if permissions(&found).is_some_and(|it| others_write(it & !of_group)) {
         return Err(format!(
             "other users can write {place}, which has the keys of this node: run chmod 600 {place}"
         ));

@@ -4,6 +4,7 @@
 //! `setup` fills the directory, and completes the settings from it. `renewer` keeps it current while
 //! the node runs. `home` lets the commands on this host find it.
 
+mod evidence;
 mod founding;
 pub mod home;
 mod host_file;
@@ -12,6 +13,7 @@ mod managers;
 mod renewer;
 mod setup;
 
+pub(super) use evidence::weigh_evidence;
 pub use founding::prepare;
 pub use host_file::{awaits_backup, saved_secrets};
 pub(crate) use renewer::Renewer;

@@ -59,8 +59,13 @@ impl Renewer {
             host_file,
             credentials,
             token_list,
+            named,
             ..
         } = host;
+        let former = host_file.other_managers().filter_map(Host::peer_address);
+        node.note_former("static", former.collect());
+        // A name of the managers leads to no worker, so admin tokens can go there.
+        let named = named.into_iter().filter(|it| it.parse::<IpAddr>().is_err());
         let url = config.http.advertise_client_url.as_deref();
         let advertised = url.and_then(host::file::split).map(|it| it.0.to_owned());
         if let Some(name) = advertised
@@ -81,6 +86,7 @@ impl Renewer {
             tls_names: advertised
                 .into_iter()
                 .chain([host_name().to_string()])
+                .chain(named)
                 .collect(),
             allows_tls12: config.http.allow_tls12,
         };

@@ -3,6 +3,7 @@
 //! [`Host::find`] runs before the ports are opened, and [`Host::settle`] after that. So a mistake
 //! in the settings uses up no invitation.
 
+use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -10,7 +11,7 @@ use std::time::Duration;
 use dui_api::trust::now;
 use dui_node::core::{ManagersKeys, NodeName, Role};
 use dui_node::kv::roster::{self, TokenList};
-use dui_node::{Location, PeerPlace, Place, Port, Reserved};
+use dui_node::{Location, PeerPlace, Place, Port, Reserved, StorageError};
 use dui_trust::ca;
 use dui_trust::certificate::pem;
 use dui_trust::host::file::{Chosen, Start};
@@ -46,11 +47,13 @@ pub(crate) struct Settled {
     /// Only just after a join.
     pub(super) token_list: Option<TokenList>,
     pub(crate) managers_keys: ManagersKeys,
+    /// The names and addresses by which the operator has named the managers.
+    pub(super) named: Vec<String>,
 }
 
 impl Host {
     /// `None` if the operator keeps the keys. Otherwise sets what the choice of an address needs.
-    pub(crate) async fn find(config: &mut Config) -> Result<Option<Self>, String> {
+    pub(crate) async fn find(config: &mut Config) -> Result<Option<Self>, NotStarted> {
         if config.node.data_dir.is_none() && config.http.way.is_none() {
             return Ok(None);
         }
@@ -60,14 +63,14 @@ impl Host {
         Ok(host)
     }
 
-    fn open(config: &mut Config) -> Result<Option<Self>, String> {
+    fn open(config: &mut Config) -> Result<Option<Self>, NotStarted> {
         if !config.is_enrolled()? {
             return Ok(None);
         }
         refuse_own_keys(config)?;
         let dir = config.node.data_dir.clone();
         let dir = dir.map_or_else(Config::default_host_dir, Ok)?;
-        let reserved = Reserved::open(&dir).map_err(text)?;
+        let reserved = Reserved::open(&dir)?;
         let file = host_file::read(&dir)?;
         if file.is_none()
             && (reserved.has_cluster || config.http.way.is_none())
@@ -76,12 +79,16 @@ impl Host {
             return Err(format!(
                 "data directory {} has lost its keys: put back a copy of its file {HOST_FILE}, however old, or join again with an empty directory",
                 dir.display()
-            ));
+            ).into());
         }
         let start = match &config.http.way {
             None => Start::Run,
             Some(Way::Init) => Start::Init,
-            Some(Way::Restore(_)) => Start::Restore,
+            // The same line restarts the node, also if the file is gone by then.
+            Some(Way::Restore(path)) => Start::Restore(match path {
+                Some(path) if file.is_none() || path.exists() => Some(pin_of(path)?),
+                _ => None,
+            }),
             Some(Way::Prepared(path)) => Start::Prepared(pin_of(path)?),
             Some(Way::Join(token)) => Start::Join(token),
         };
@@ -159,13 +166,13 @@ impl Host {
             }
             (_, None) => {
                 let config = config.clone();
-                (apart(move || found(&config, said)).await?, None)
+                (apart(move || Ok(found(&config, said)?)).await?, None)
             }
         };
         // Only now, so that a refused line changes nothing.
         if is_new {
             let reserved = self.reserved.clone();
-            apart(move || reserved.renew_id().map_err(text)).await?;
+            apart(move || Ok(reserved.renew_id()?)).await?;
         }
         file.chosen = chosen(config);
         self.remember(&mut file, config);
@@ -214,6 +221,7 @@ impl Host {
         {
             config.node.expect = None;
         }
+        let named = config.named_hosts(&self.peers);
         config.join = self.peers.into_iter().chain(peers_of(&file)).collect();
         let managers_keys = ManagersKeys::parse(&credentials.managers_key).map_err(|it| it.1)?;
         Ok(Settled {
@@ -221,6 +229,7 @@ impl Host {
             credentials,
             token_list,
             managers_keys,
+            named,
         })
     }
 
@@ -282,11 +291,13 @@ impl Host {
     }
 
     /// Writes only what differs, so a full disk does not prevent a restart.
-    async fn store(&self, file: &HostFile) -> Result<(), String> {
+    async fn store(&self, file: &HostFile) -> Result<(), NotStarted> {
         let (files, file, dir) = (self.reserved.files(), file.clone(), self.dir.clone());
         let write = move |dir: &Path| {
             let stored = host_file::read(dir).ok().flatten();
-            if stored.as_ref() != Some(&file) {
+            // A file of a former user is written anew.
+            let is_private = |name| files.make_private(name).unwrap_or(true);
+            if !is_private(HOST_FILE) || stored.as_ref() != Some(&file) {
                 let written = files.replace(HOST_FILE, file.to_bytes());
                 // The renewer stores the addresses later.
                 let addresses = file.addresses.clone();
@@ -303,9 +314,10 @@ impl Host {
                 ]
             });
             for (name, text) in derived {
-                if !files
-                    .read(name, 4 << 10)
-                    .is_ok_and(|it| it.as_deref() == Some(text.as_bytes()))
+                if !is_private(name)
+                    || !files
+                        .read(name, 4 << 10)
+                        .is_ok_and(|it| it.as_deref() == Some(text.as_bytes()))
                 {
                     files.replace(name, text.into())?;
                 }
@@ -313,12 +325,16 @@ impl Host {
             std::io::Result::Ok(())
         };
         apart(move || {
-            write(&dir).map_err(|why| {
-                format!(
+            write(&dir).map_err(|why| match why.kind() {
+                ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
+                    StorageError::Full { dir }.into()
+                }
+                _ => format!(
                     "cannot write to data directory {}: {why}; run the same line again when it \
                      works",
                     dir.display()
                 )
+                .into(),
             })
         })
         .await
@@ -431,8 +447,8 @@ pub(super) fn host_name() -> NodeName {
 }
 
 async fn apart<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, String> + Send + 'static,
-) -> Result<T, String> {
+    work: impl FnOnce() -> Result<T, NotStarted> + Send + 'static,
+) -> Result<T, NotStarted> {
     spawn_blocking(work)
         .await
         .map_err(|error| error.to_string())?

@@ -32,6 +32,8 @@ pub(super) struct Leaving {
     /// Whether this manager was reset. If so, it becomes a new node at its next
     /// start.
     pub(super) given_up: bool,
+    /// Whether it has given up by itself, because its cluster has a successor.
+    pub(super) is_replaced: bool,
     /// Whether this manager is waiting for another manager to replace it as a voter.
     pub(super) prepares: bool,
 }

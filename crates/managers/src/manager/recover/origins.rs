@@ -61,11 +61,12 @@ impl Manager {
             }
             Reset::Elsewhere { own, other } if marked.is_ok() => {
                 self.drop_group();
+                self.leaving.is_replaced = true;
                 tracing::warn!(
                     target: "dui", event = "cluster_recovered_elsewhere", own = %own, other = %other,
                     reason = "an operator has created a new cluster from another manager's copy: \
                               this manager's data of the old cluster is of no use any more",
-                    remedy = "start this node again: it moves its old data aside and joins as a new node",
+                    remedy = "the node starts again, moves its old data aside, and joins as a new node. A program that embeds it must do that itself",
                 );
             }
             Reset::Elsewhere { .. } => {}

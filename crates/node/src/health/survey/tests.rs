@@ -12,6 +12,7 @@ fn health(conditions: Vec<Condition>) -> Health {
         store: None,
         cluster_version: None,
         backup_age: None,
+        replaced: Vec::new(),
     }
 }
 

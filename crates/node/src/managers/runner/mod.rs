@@ -228,6 +228,7 @@ impl Runner {
             let on_detour = self.managers.seen_on_detour(route, &facts.observed);
             let seen = (Seen::of(route, &facts.observed), on_detour);
             let is_trusted = self.manager.trusts(&facts);
+            self.manager.bar_founding(lock(&self.managers.bar).clone());
             self.manager.handle(self.now(), facts, input);
             self.managers.show(&self.manager, seen, is_trusted);
             while next.is_none()

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use dui_core::{Acks, EntryKey, NodeId};
+use dui_kv::roster::Roster;
 use dui_trust::rollout::{
     Answer, CONFIRMATION_QUERY, Edition, NOTICE_KEY, NOTICE_LIFE, Output, Process, QUERY,
     QUERY_TIME, Rollout,
@@ -24,6 +25,9 @@ const DISK_MAX: Duration = Duration::from_secs(1);
 const EDIT_AGAIN: Duration = Duration::from_secs(8);
 /// The name under which discovery lists the addresses that the leader calls.
 const PROVIDER: &str = "hosts";
+const WITNESS: &str = "hosts";
+/// For this time, the hosts of an earlier life are a condition.
+const YOUTH: Duration = Duration::from_hours(24);
 
 /// Runs on a manager until the node stops.
 pub(crate) async fn roll_out(node: Handle, duty: Duty, me: NodeId) {
@@ -54,6 +58,8 @@ async fn lead(node: &Handle, duty: &Duty, confirmations: &mut Queries) {
                     && let Ok(members) = node.members().await
                 {
                     rollout.handle_facts(clock::mono(), &roster, members);
+                    let why = earlier_life(node, &roster).await;
+                    node.note_earlier_life(WITNESS, why.as_deref(), Duration::ZERO);
                 }
             }
             Output::Query(process, edition) => {
@@ -74,6 +80,7 @@ async fn lead(node: &Handle, duty: &Duty, confirmations: &mut Queries) {
             }
             Output::Report(report) => {
                 node.note_lagging(report.lagging);
+                node.note_replaced(&report.replaced);
                 spread
                     .progress
                     .send_replace((report.edition, report.progress));
@@ -90,9 +97,21 @@ async fn lead(node: &Handle, duty: &Duty, confirmations: &mut Queries) {
         }
     }
     node.note_lagging(Vec::new());
+    node.note_replaced(&[]);
+    node.note_earlier_life(WITNESS, None, Duration::ZERO);
     if is_calling {
         node.contact(PROVIDER, Vec::new()).await;
     }
+}
+
+/// Describes the hosts that have returned to a cluster which has just begun without data.
+async fn earlier_life(node: &Handle, roster: &Roster) -> Option<String> {
+    let born_ms = roster.invitations().map(|it| it.created_ms).min()?;
+    let is_young = Duration::from_millis(clock::wall_ms().abs_diff(born_ms)) < YOUTH;
+    let count = if is_young { roster.strangers() } else { 0 };
+    (count > 0 && node.has_begun_empty().await).then(|| {
+        format!("this cluster has begun empty, but {count} of its hosts have joined an earlier one with the same secrets")
+    })
 }
 
 /// If the write fails, the next notice makes up for it.
