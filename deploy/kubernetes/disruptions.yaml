@@ -5,9 +5,9 @@ kind: PodDisruptionBudget
 metadata:
   name: dui-manager
   labels:
-    app.kubernetes.io/name: dui
     app.kubernetes.io/instance: dui
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/name: dui
+    app.kubernetes.io/version: 0.4.0
 spec:
   maxUnavailable: 1
   # A manager that is not ready must not prevent that its host is drained.

@@ -4,9 +4,9 @@ kind: StatefulSet
 metadata:
   name: dui-manager
   labels:
-    app.kubernetes.io/name: dui
     app.kubernetes.io/instance: dui
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/name: dui
+    app.kubernetes.io/version: 0.4.0
 spec:
   serviceName: dui-nodes
   replicas: 3
@@ -21,22 +21,21 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: dui
-        app.kubernetes.io/instance: dui
-        app.kubernetes.io/version: "0.4.0"
         app.kubernetes.io/component: manager
+        app.kubernetes.io/instance: dui
+        app.kubernetes.io/name: dui
+        app.kubernetes.io/version: 0.4.0
     spec:
-      # dui does not use the API of Kubernetes, and needs no variables for its services.
+      # dui does not use the API of Kubernetes.
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: 60
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        # This group can read the secrets. New volumes belong to it.
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
         seccompProfile:
           type: RuntimeDefault
       # Prefer a different host for each pod.
@@ -71,47 +70,43 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            - name: POD_IP
-              valueFrom:
-                fieldRef:
-                  fieldPath: status.podIP
-            # Empty, and so unset, unless Kubernetes copies this label from the host to the pod.
             - name: DUI_ZONE
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            - name: POD_IP
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.podIP
             - name: DUI_BIND
-              value: auto
+              value: "auto"
             - name: DUI_CLUSTER
               value: "dui"
-            - name: DUI_ROLE
-              value: manager
+            - name: DUI_DATA_DIR
+              value: "/data"
             - name: DUI_DISCOVERY
-              value: dns:dui-nodes
-            - name: DUI_KEY_FILE
-              value: /secrets/cluster.key
-            - name: DUI_MANAGERS_KEY_FILE
-              value: /secrets/managers.key
-            # This is for commands in the container, such as `dui members`. The node uses the flag --token-file.
-            - name: DUI_TOKEN_FILE
-              value: /secrets/admin.token
+              value: "dns:dui-nodes"
             - name: DUI_DRAIN
-              value: 5s
-            - name: DUI_LEAVE_TIMEOUT
-              value: 40s
-            # The number of managers that create the cluster. They create it when all of them run.
+              value: "5s"
             - name: DUI_EXPECT
               value: "3"
-            - name: DUI_DATA_DIR
-              value: /data
-            # The quota, the memory limit and the volume must agree: see docs/production.md.
+            - name: DUI_KEY_FILE
+              value: "/secrets/cluster.key"
+            - name: DUI_LEAVE_TIMEOUT
+              value: "40s"
+            - name: DUI_MANAGERS_KEY_FILE
+              value: "/secrets/managers.key"
             - name: DUI_QUOTA_BYTES
-              value: 256MiB
+              value: "256MiB"
+            - name: DUI_ROLE
+              value: "manager"
+            - name: DUI_TOKEN_FILE
+              value: "/secrets/admin.token"
           ports:
             - {name: client, containerPort: 7777, protocol: TCP}
+            - {name: health, containerPort: 8888, protocol: TCP}
             - {name: peer, containerPort: 7781, protocol: TCP}
             - {name: peer-udp, containerPort: 7781, protocol: UDP}
-            - {name: health, containerPort: 8888, protocol: TCP}
           startupProbe:
             httpGet: {path: /startupz, port: health}
             periodSeconds: 1
@@ -134,17 +129,19 @@ spec:
             requests:
               cpu: 50m
               memory: 64Mi
+            # The quota, the memory limit and the volume must agree: see docs/production.md.
             limits:
               memory: 1536Mi
           securityContext:
             allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
             capabilities:
-              drop: [ALL]
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
           volumeMounts:
             # The node reads changed files again. So a new key needs no restart.
             - {name: secrets, mountPath: /secrets, readOnly: true}
-            - {name: data, mountPath: /data}
+            - {name: data, mountPath: "/data"}
       volumes:
         - name: secrets
           secret:

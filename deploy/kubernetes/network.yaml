@@ -4,9 +4,9 @@ kind: NetworkPolicy
 metadata:
   name: dui
   labels:
-    app.kubernetes.io/name: dui
     app.kubernetes.io/instance: dui
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/name: dui
+    app.kubernetes.io/version: 0.4.0
 spec:
   podSelector:
     matchLabels:

@@ -5,10 +5,10 @@ kind: Service
 metadata:
   name: dui-nodes
   labels:
-    app.kubernetes.io/name: dui
-    app.kubernetes.io/instance: dui
-    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/component: nodes
+    app.kubernetes.io/instance: dui
+    app.kubernetes.io/name: dui
+    app.kubernetes.io/version: 0.4.0
 spec:
   clusterIP: None
   # A node only becomes ready after it has found other nodes. So the name must
@@ -28,9 +28,9 @@ kind: Service
 metadata:
   name: dui
   labels:
-    app.kubernetes.io/name: dui
     app.kubernetes.io/instance: dui
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/name: dui
+    app.kubernetes.io/version: 0.4.0
 spec:
   type: ClusterIP
   selector:

@@ -4,9 +4,9 @@ kind: Deployment
 metadata:
   name: dui-worker
   labels:
-    app.kubernetes.io/name: dui
     app.kubernetes.io/instance: dui
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/name: dui
+    app.kubernetes.io/version: 0.4.0
 spec:
   replicas: 2
   selector:
@@ -17,22 +17,21 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: dui
-        app.kubernetes.io/instance: dui
-        app.kubernetes.io/version: "0.4.0"
         app.kubernetes.io/component: worker
+        app.kubernetes.io/instance: dui
+        app.kubernetes.io/name: dui
+        app.kubernetes.io/version: 0.4.0
     spec:
-      # dui does not use the API of Kubernetes, and needs no variables for its services.
+      # dui does not use the API of Kubernetes.
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: 60
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        # This group can read the secrets. New volumes belong to it.
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
         seccompProfile:
           type: RuntimeDefault
       # Prefer a different host for each pod.
@@ -55,36 +54,35 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            - name: POD_IP
-              valueFrom:
-                fieldRef:
-                  fieldPath: status.podIP
-            # Empty, and so unset, unless Kubernetes copies this label from the host to the pod.
             - name: DUI_ZONE
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            - name: POD_IP
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.podIP
             - name: DUI_BIND
-              value: auto
+              value: "auto"
             - name: DUI_CLUSTER
               value: "dui"
-            - name: DUI_ROLE
-              value: worker
             - name: DUI_DISCOVERY
-              value: dns:dui-nodes
-            - name: DUI_KEY_FILE
-              value: /secrets/cluster.key
-            - name: DUI_MANAGERS_KEY_FILE
-              value: /secrets/managers.pub
+              value: "dns:dui-nodes"
             - name: DUI_DRAIN
-              value: 5s
+              value: "5s"
+            - name: DUI_KEY_FILE
+              value: "/secrets/cluster.key"
             - name: DUI_LEAVE_TIMEOUT
-              value: 40s
+              value: "40s"
+            - name: DUI_MANAGERS_KEY_FILE
+              value: "/secrets/managers.pub"
+            - name: DUI_ROLE
+              value: "worker"
           ports:
             - {name: client, containerPort: 7777, protocol: TCP}
+            - {name: health, containerPort: 8888, protocol: TCP}
             - {name: peer, containerPort: 7781, protocol: TCP}
             - {name: peer-udp, containerPort: 7781, protocol: UDP}
-            - {name: health, containerPort: 8888, protocol: TCP}
           startupProbe:
             httpGet: {path: /startupz, port: health}
             periodSeconds: 1
@@ -109,9 +107,10 @@ spec:
               memory: 64Mi
           securityContext:
             allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
             capabilities:
-              drop: [ALL]
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
           volumeMounts:
             # The node reads changed files again. So a new key needs no restart.
             - {name: secrets, mountPath: /secrets, readOnly: true}

@@ -6,9 +6,12 @@
 import base64
 import itertools
 import json
+import os
 import pathlib
 import re
+import shutil
 import subprocess
+import tempfile
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
@@ -185,8 +188,94 @@ class Chart(unittest.TestCase):
 
     def test_a_release_with_another_name_finds_its_own_nodes_only(self):
         found = charts.rendered({}, release="blue")
-        self.assertIn("value: dns:blue-dui-nodes", found["managers.yaml"])
+        self.assertIn('value: "dns:blue-dui-nodes"', found["managers.yaml"])
         self.assertIn("app.kubernetes.io/instance: blue", found["services.yaml"])
+
+
+class OtherPeoplesClusters(unittest.TestCase):
+    PREPARED = {"secrets": {"prepared": True}}
+
+    def pods(self, found):
+        return pod(found, "StatefulSet", "dui-manager"), pod(found, "Deployment", "dui-worker")
+
+    def test_each_variable_stands_once_and_the_nearest_value_wins(self):
+        for kind in {}, self.PREPARED:
+            names = {name for spec in self.pods(objects(**kind)) for name in settings(spec) if name.startswith("DUI")}
+            given = dict.fromkeys(names - {"DUI_DRAIN", "DUI_LEAVE_TIMEOUT", "DUI_ROLE"}, "5")
+            extra = [{"name": name, "value": "extra"} for name in ("POD_IP", "DUI_BIND", "DUI_BIND")]
+            manager, worker = self.pods(objects(settings=given, extraEnv=extra, **kind,
+                                                workers={"settings": {"DUI_NAME": "own"}}))
+            for spec in manager, worker:
+                self.assertEqual(len(spec["containers"][0]["env"]), len(settings(spec)))
+            self.assertLessEqual((given | {"DUI_BIND": "extra"}).items(), settings(manager).items())
+            self.assertEqual(settings(worker)["DUI_NAME"], "own")
+            self.assertFalse({"DUI_EXPECT", "DUI_BACKUP_DIR"} & settings(worker).keys())
+
+    def test_ports_follow_the_settings(self):
+        ports = {"CLIENT": 1001, "PEER": 1002, "HEALTH": 1003, "ETCD": 1004, "CONSUL": 1005, "DNS": 1006}
+        found = objects(settings={f"DUI_{name}_PORT": port for name, port in ports.items()}, dns={"enabled": True},
+                        service={"port": 443}, **self.PREPARED)
+        self.assertNotRegex(str(found), "7777|7781|8888|8600")
+        inner, outer = ({(it["port"], it["protocol"]) for it in rule["ports"]}
+                        for rule in found["NetworkPolicy", "dui"]["spec"]["ingress"])
+        self.assertEqual(inner, {(1002, "TCP"), (1002, "UDP")})
+        declared = self.pods(found)[0]["containers"][0]["ports"]
+        self.assertEqual(inner | outer, {(it["containerPort"], it["protocol"]) for it in declared})
+        served = [it for (kind, _), one in found.items() if kind == "Service" for it in one["spec"]["ports"]]
+        self.assertEqual({it["targetPort"] for it in served}, {it["name"] for it in declared})
+        with self.assertRaisesRegex(charts.Refused, "DUI_PEER_PORT must be a fixed port"):
+            objects(settings={"DUI_PEER_PORT": 0})
+        with self.assertRaisesRegex(charts.Refused, "DUI_PEER_PORT under settings"):
+            objects(extraEnv=[{"name": "DUI_PEER_PORT", "value": "1"}])
+
+    def test_a_volume_moves_to_its_directory_but_never_away_from_its_files(self):
+        for data, backups, right in (("/var/dui", "/saved/", ["/var/dui", "/saved"]),
+                                     ("/data/dui", "/data/saved", ["/data", "/backups"]),
+                                     ("/database", "/nfs/dui", ["/database", "/backups"])):
+            found = objects(settings={"DUI_DATA_DIR": data, "DUI_BACKUP_DIR": backups}, **self.PREPARED,
+                            extraVolumeMounts=[{"name": "nfs", "mountPath": "/nfs"}])
+            mounts = {it["name"]: it["mountPath"] for it in self.pods(found)[0]["containers"][0]["volumeMounts"]}
+            self.assertEqual([mounts["data"], mounts["backups"]], right)
+        found = objects(extraVolumeMounts=[{"name": "nfs", "mountPath": "/backups"}], **self.PREPARED)
+        self.assertEqual([it["name"] for it in self.pods(found)[0]["containers"][0]["volumeMounts"]],
+                         ["secrets", "data", "nfs"])
+
+    def test_the_platform_can_choose_the_user(self):
+        removed = dict.fromkeys(["runAsUser", "runAsGroup", "fsGroup"])
+        for files in (charts.rendered({}, "--api-versions", "security.openshift.io/v1"),
+                      charts.rendered({"podSecurityContext": removed}),
+                      charts.rendered({"podSecurityContext": dict.fromkeys(removed, "")})):
+            self.assertNotRegex(str(files), "runAsUser|runAsGroup|fsGroup")
+            self.assertEqual(str(files).count("runAsNonRoot: true"), 3)
+        found = objects(podSecurityContext={"runAsUser": 1000680000}, containerSecurityContext={"privileged": False})
+        for spec in *self.pods(found), found["Pod", "dui-test"]["spec"]:
+            self.assertEqual(repr(spec["securityContext"]["runAsUser"]), "1000680000")
+            self.assertLessEqual({"privileged", "capabilities"}, spec["containers"][0]["securityContext"].keys())
+
+    def test_the_usual_values_reach_their_places_and_change_no_selector(self):
+        found = objects(commonLabels={"team": "a", "app.kubernetes.io/name": "x"}, commonAnnotations={"owner": "b"},
+                        podAnnotations={"mesh": "on"}, priorityClassName="usual", extraVolumes=[{"name": "tools"}],
+                        managers={"priorityClassName": "high", "extraContainers": [{"name": "upload"}],
+                                  "extraVolumes": [{"name": "remote"}], "podLabels": {"tier": "0"}})
+        for one in found.values():
+            self.assertEqual((one["metadata"]["labels"]["team"], one["metadata"]["annotations"]["owner"]), ("a", "b"))
+        spec, (manager, worker) = found["StatefulSet", "dui-manager"]["spec"], self.pods(found)
+        self.assertLessEqual((spec["selector"]["matchLabels"] | {"tier": "0"}).items(),
+                             spec["template"]["metadata"]["labels"].items())
+        self.assertEqual(spec["template"]["metadata"]["annotations"], {"owner": "b", "mesh": "on"})
+        self.assertEqual([it["priorityClassName"] for it in (manager, worker)], ["high", "usual"])
+        self.assertEqual([it["name"] for it in manager["containers"] + manager["volumes"]],
+                         ["dui", "upload", "secrets", "tools", "remote"])
+        self.assertEqual([it["name"] for it in worker["containers"] + worker["volumes"]], ["dui", "secrets", "tools"])
+
+    def test_a_parent_chart_switches_it_on_and_off(self):
+        parent = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        shutil.copytree(charts.CHART, parent / "charts/dui")
+        (parent / "Chart.yaml").write_text("{apiVersion: v2, name: shop, version: 1.0.0}")
+        for enabled in "true", "false":
+            text = subprocess.check_output([charts.installed_helm(), "template", parent, "--kubeconfig", os.devnull,
+                                            "--set", f"dui.enabled={enabled}"], text=True)
+            self.assertEqual({"kind: StatefulSet" in text, "kind:" in text}, {enabled == "true"})
 
 
 class Secrets(unittest.TestCase):
@@ -249,10 +338,10 @@ class Secrets(unittest.TestCase):
                           for name in ("docker/compose.yaml", "swarm/stack.yml"))
         for names in compose, [secret["source"] for secret in swarm]:
             self.assertEqual(names, ["cluster_key", "tokens", "managers_pub"])
-        programs = yaml.safe_load((REPO / "deploy/programs/compose.yaml").read_text())["secrets"]
-        self.assertEqual(programs, {"token": {"file": "../docker/secrets/programs.token"}})
-        mounted = re.findall(r"secretName: (\S+)", (REPO / "deploy/programs/kubernetes.yaml").read_text())
-        self.assertEqual(set(mounted), {"programs"})
+        programs = yaml.safe_load((REPO / "deploy/example/compose.yaml").read_text())["x-program"]["secrets"]
+        self.assertEqual(programs, ["ca", "token"])
+        mounted = re.findall(r"secretName: (\w+)", (REPO / "deploy/example/kubernetes.yaml").read_text())
+        self.assertEqual(set(mounted), {"app"})
 
 
 class Files(unittest.TestCase):
@@ -294,25 +383,17 @@ class Files(unittest.TestCase):
         self.assertEqual([compose[name]["environment"]["DUI_EXPECT"] for name in managers], ["3"] * 3)
         self.assertEqual([compose[name]["volumes"] for name in managers], [[f"{name}:/data"] for name in managers])
 
-    def test_the_programs_run_by_a_lock_or_an_election_and_can_reach_the_nodes(self):
-        compose = yaml.safe_load((REPO / "deploy/programs/compose.yaml").read_text())["services"]
-        managers = yaml.safe_load((REPO / "deploy/docker/compose.yaml").read_text())["services"]
-        for name, one in compose.items():
-            self.assertRegex(" ".join(one["command"]), rf"dui (lock|elect) {name}\b.* -- ", name)
-            nodes = one["environment"]["DUI_ADDR"].split(",")
-            self.assertLessEqual({node.removesuffix(":7777") for node in nodes}, set(managers), name)
-        found = list(yaml.safe_load_all((REPO / "deploy/programs/kubernetes.yaml").read_text()))
-        service = objects()["Service", "dui"]
-        address = f"http://{service['metadata']['name']}:{service['spec']['ports'][0]['port']}"
-        names = set()
+    def test_the_programs_of_the_example_use_the_same_commands_and_can_reach_the_nodes(self):
+        compose = yaml.safe_load((REPO / "deploy/example/compose.yaml").read_text())["services"]
+        service = objects(**yaml.safe_load((REPO / "deploy/example/values.yaml").read_text()))["Service", "dui"]
+        address = f"https://{service['metadata']['name']}:{service['spec']['ports'][0]['port']}"
+        found = yaml.safe_load((REPO / "deploy/example/kubernetes.yaml").read_text())["items"]
+        self.assertEqual({one["metadata"]["name"] for one in found}, {it for it in compose if "build" in compose[it]})
         for one in found:
-            template = one["spec"].get("jobTemplate", one)["spec"].get("template")
-            for container in template["spec"]["containers"] if template else []:
-                command = " ".join(container["command"])
-                if held := re.match(r"dui (?:lock|elect) (\w+) .*-- ", command):
-                    names.add(held[1])
-                    self.assertEqual(settings({"containers": [container]})["DUI_ADDR"], address)
-        self.assertEqual(names, set(compose))
+            name, spec = one["metadata"]["name"], one["spec"].get("jobTemplate", one)["spec"]["template"]["spec"]
+            for command in spec["containers"][0]["command"], compose[name]["command"]:
+                self.assertRegex(" ".join(command), rf"dui (lock app/|elect app/|service run ){name}\b.* -- ")
+            self.assertEqual({settings(spec)["DUI_ADDR"], compose[name]["environment"]["DUI_ADDR"]}, {address})
 
 
 if __name__ == "__main__":

@@ -2,7 +2,7 @@
 
     python3 -m tests.deploy.protected BINARY [TEST…]
 
-Each also upgrades an installation of 0.3.0, which has key files.
+Each also upgrades an installation of the last release. Kubernetes has the Pod Security level "restricted".
 """
 
 import json
@@ -19,7 +19,7 @@ from tests.harness import containers
 from tests.harness.containers import docker
 from tests.robustness.fleet import eventually, require
 
-RELEASE = "0aa44f28"
+RELEASE = "cfaf14ac"
 IMAGE, OLD = swarm.IMAGE, f"{swarm.IMAGE}:release"
 BINARY = None
 
@@ -104,7 +104,44 @@ class Life:
         self.assertNotIn(version, [self.sh(f"{it} --version") for it in (self.manager, self.worker)])
 
 
-class Compose(Life, unittest.TestCase):
+class Losses(Life):
+    def backups(self):
+        return self.sh(f"{self.manager} backup --list /backups").splitlines()[1:]
+
+    def test_it_upgrades_loses_one_two_and_all_volumes_and_returns_from_a_scheduled_backup(self):
+        self.install_prepared_release()
+        voters = self.whole(3)
+        self.sh(f"{self.manager} token create --role write --name app --prefix app/ >token")
+        self.client("put app/colour blue")
+        self.upgrade_prepared()
+        self.assertEqual((self.whole(3), self.client("get app/colour")), (voters, "blue"))
+        self.roll()
+        self.assertEqual(self.whole(3), voters)
+        eventually("no old address is blamed", lambda: "unreachable" not in self.sh(f"{self.manager} doctor"), 60)
+
+        self.stop_and_wipe(2)
+        self.start(3)
+        eventually("it is forgotten", lambda: self.sh(f"{self.manager} forget {voters[max(voters)]}"))
+        self.whole(3)
+        self.stop_and_wipe(1)
+        self.start(3)
+        eventually("it recovers", lambda: self.sh(f"{self.manager} recover --quorum --yes"), 120)
+        self.whole(3)
+        self.assertEqual(self.client("get app/colour"), "blue")
+
+        self.client("put app/colour green")
+        before = set(self.backups())
+        eventually("a later backup is saved", lambda: len(set(self.backups()) - before) > 1)
+        self.stop_and_wipe(0)
+        self.start(3)
+        eventually("it tells", lambda: "dui restore /backups" in self.sh(f"{self.manager} status || true"), 120)
+        self.sh(f"{self.manager} backup --from /backups - >copy; {self.manager} backup --verify - <copy")
+        self.sh(f"{self.manager} restore /backups")
+        self.whole(3)
+        self.assertEqual(self.client("get app/colour"), "green")
+
+
+class Compose(Losses, unittest.TestCase):
     COMPOSE = " ".join(containers.COMPOSE)
     manager, worker = (f"docker exec -i $(docker ps --quiet --filter name={IMAGE}.{it} | sed -n 1p) /dui"
                        for it in ("m1", "worker"))
@@ -156,6 +193,16 @@ class Compose(Life, unittest.TestCase):
         shutil.copytree(containers.DEPLOY, self.dir, dirs_exist_ok=True, ignore=shutil.ignore_patterns("secrets"))
         self.image = IMAGE
         self.sh("../create-secrets.sh secrets; ./roll.sh")
+
+    def install_prepared_release(self):
+        often = dict.fromkeys(["m1", "m2", "m3"], {"environment": {"DUI_BACKUP_INTERVAL": "5s"}})
+        (self.dir / "compose/compose.override.yaml").write_text(json.dumps({"services": often}))
+        self.image = OLD
+        self.install()
+
+    def upgrade_prepared(self):
+        self.image = IMAGE
+        self.roll()
 
 
 def tasks(service):
@@ -213,13 +260,17 @@ class Swarm(Life, swarm.Hosts):
         self.deploy()
 
 
-class Helm(Life, unittest.TestCase):
+class Helm(Losses, unittest.TestCase):
     manager, worker = (f"kubectl exec -i {it} -- /dui" for it in ("dui-manager-0", "deployment/dui-worker"))
     VALUES = f"--wait --set image.repository=registry.example/{IMAGE},workers.replicas=3,stop.drain=1"
+    # With its own user, a release has the default policy of Kubernetes for fsGroup.
+    PLATFORM = "podSecurityContext.runAsUser=1000680000,podSecurityContext.runAsGroup=0"
 
     @classmethod
     def setUpClass(cls):
         cls.cluster = cls.enterClassContext(kube.Cluster(BINARY))
+        cls.cluster.sh("kubectl label namespace default pod-security.kubernetes.io/enforce=restricted")
+        cls.cluster.machine.copy(build.source(RELEASE) / "deploy", "/root/release")
         for image in IMAGE, OLD:
             cls.cluster.load(image)
             cls.cluster.sh(f"docker tag {image} registry.example/{image}; docker push registry.example/{image}")
@@ -230,11 +281,11 @@ class Helm(Life, unittest.TestCase):
     def sh(self, script):
         return bash(script, "docker", "exec", self.cluster.machine.container)
 
-    def install(self):
+    def install(self, chart="deploy", values=f"image.tag=latest,{PLATFORM}"):
         self.sh("dui init --prepare secrets --join dui-managers; "
                 "kubectl create secret generic dui --from-file=secrets/dui.secrets; "
                 "kubectl create secret generic dui-workers --from-file=secrets/worker.join; "
-                f"helm install dui deploy/helm/dui {self.VALUES},image.tag=latest; helm test dui")
+                f"helm install dui {chart}/helm/dui {self.VALUES},{values}; helm test dui")
 
     def workers_secrets(self):
         return self.sh("kubectl get secret $(kubectl get deployment/dui-worker --output jsonpath={..secretName}) "
@@ -260,11 +311,21 @@ class Helm(Life, unittest.TestCase):
         self.scale(3)
 
     def install_release(self):
-        self.cluster.machine.copy(build.source(RELEASE) / "deploy", "/root/release")
         self.sh(f"helm install dui release/helm/dui {self.VALUES},image.tag=release")
 
     def upgrade(self):
         self.sh("helm upgrade dui deploy/helm/dui --reuse-values --set image.tag=latest --wait")
+
+    def install_prepared_release(self):
+        self.install("release", "image.tag=release,settings.DUI_BACKUP_INTERVAL=5s,settings.DUI_EXPECT=3")
+
+    def upgrade_prepared(self):
+        self.upgrade()
+        self.whole(3)
+        self.sh(f"helm upgrade dui deploy/helm/dui --reuse-values --set {self.PLATFORM} --wait")
+        self.assertEqual(self.sh("kubectl get pod dui-manager-0 --output yaml").count("name: DUI_EXPECT"), 1)
+        context = json.loads(self.sh("kubectl get pod dui-manager-0 --output jsonpath={.spec.securityContext}"))
+        self.assertEqual((context["runAsUser"], context.get("fsGroupChangePolicy")), (1000680000, None))
 
 
 if __name__ == "__main__":

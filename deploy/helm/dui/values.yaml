@@ -1,5 +1,8 @@
 # The values of the chart. values.schema.json checks them.
 
+# For the `condition` of a parent chart.
+enabled: true
+
 image:
   repository: dui
   # If this is empty, the chart uses its own version.
@@ -76,16 +79,50 @@ stop:
 # More settings of `dui run`, as variables. Example: DUI_LOG_FORMAT: json.
 # The chart refuses DUI_DRAIN and DUI_LEAVE_TIMEOUT here. Set them in `stop`.
 # DUI_HOLD_VERSION: true lets you take an upgrade back: see docs/upgrade.md.
+# Only managers get DUI_EXPECT, DUI_EPHEMERAL and DUI_BACKUP_*.
 settings: {}
+
+# On every object.
+commonLabels: {}
+commonAnnotations: {}
+
+# `settings` and the following values can also stand under `managers` and `workers`.
+# There, they add to these maps and lists, and replace a name or the affinity.
+podLabels: {}
+podAnnotations: {}
+priorityClassName: ""
+# With an account, the pod also gets its token. dui itself needs none.
+serviceAccountName: ""
+# This replaces the managers' preference for different zones.
+affinity: {}
+# These add to defaults that pass the Pod Security level "restricted". "" removes
+# a default. The user and the groups are 65532, except on OpenShift, which chooses them.
+podSecurityContext: {}
+containerSecurityContext: {}
+# As in the spec of a pod. Containers can mount `data` and `backups`.
+initContainers: []
+extraContainers: []
+extraVolumes: []
+extraVolumeMounts: []
+extraEnv: []
 
 # The HTTP API for other pods. They need a token, see docs/security.md.
 service:
   type: ClusterIP
   port: 7777
+  annotations: {}
+
+# The managers answer DNS queries for services, behind the Service NAME-dns: see docs/services.md.
+dns:
+  enabled: false
+  # If this is empty, Kubernetes chooses the address.
+  clusterIP: ""
 
 networkPolicy:
   # Only the nodes of this release can reach the peer port. Clients with a token can be anywhere.
   enabled: true
+  # More rules, such as for the ports of further containers.
+  extraIngress: []
 
 podDisruptionBudget:
   # When hosts are drained, only one manager may stop at a time.

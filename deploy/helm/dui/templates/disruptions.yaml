@@ -1,11 +1,11 @@
+{{- if include "dui.enabled" . }}
 {{- if .Values.podDisruptionBudget.enabled }}
 # When hosts are drained, only one manager may stop at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ include "dui.name" . }}-manager
-  labels:
-    {{- include "dui.labels" . | nindent 4 }}
+  {{- include "dui.metadata" (dict "root" .) | nindent 2 }}
 spec:
   maxUnavailable: 1
   # A manager that is not ready must not prevent that its host is drained.
@@ -14,4 +14,5 @@ spec:
     matchLabels:
       {{- include "dui.selector" . | nindent 6 }}
       app.kubernetes.io/component: manager
+{{- end }}
 {{- end }}

@@ -1,9 +1,9 @@
+{{- if include "dui.enabled" . }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ include "dui.name" . }}-manager
-  labels:
-    {{- include "dui.labels" . | nindent 4 }}
+  {{- include "dui.metadata" (dict "root" .) | nindent 2 }}
 spec:
   serviceName: {{ include "dui.name" . }}-nodes
   replicas: {{ .Values.managers.replicas }}
@@ -15,7 +15,7 @@ spec:
       {{- include "dui.selector" . | nindent 6 }}
       app.kubernetes.io/component: manager
   template:
-    {{- include "dui.pod" (dict "root" . "role" "manager" "of" .Values.managers) | nindent 4 }}
+    {{- include "dui.pod" (dict "root" . "role" "manager") | nindent 4 }}
   {{- with .Values.managers.persistence }}
   {{- if .enabled }}
   volumeClaimTemplates:
@@ -43,3 +43,4 @@ spec:
     {{- end }}
   {{- end }}
   {{- end }}
+{{- end }}

@@ -1,10 +1,12 @@
+{{- if include "dui.enabled" . }}
 {{- if .Values.networkPolicy.enabled }}
+{{- $manager := include "dui.role" (dict "root" . "role" "manager") | fromJson }}
+{{- $worker := include "dui.role" (dict "root" . "role" "worker") | fromJson }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ include "dui.name" . }}
-  labels:
-    {{- include "dui.labels" . | nindent 4 }}
+  {{- include "dui.metadata" (dict "root" .) | nindent 2 }}
 spec:
   podSelector:
     matchLabels:
@@ -17,10 +19,20 @@ spec:
             matchLabels:
               {{- include "dui.selector" . | nindent 14 }}
       ports:
-        - {port: 7781, protocol: TCP}
-        - {port: 7781, protocol: UDP}
+        {{- range list $manager.ports.peer $worker.ports.peer | uniq }}
+        - {port: {{ . }}, protocol: TCP}
+        - {port: {{ . }}, protocol: UDP}
+        {{- end }}
     # Clients need a token. Health checks and metrics need none, because they contain no secrets.
     - ports:
-        - {port: 7777, protocol: TCP}
-        - {port: 8888, protocol: TCP}
+        {{- range concat (omit $manager.ports "peer" | values) (omit $worker.ports "peer" | values) | uniq | sortAlpha }}
+        - {port: {{ . }}, protocol: TCP}
+        {{- end }}
+        {{- range list $manager.ports.dns $worker.ports.dns | compact | uniq }}
+        - {port: {{ . }}, protocol: UDP}
+        {{- end }}
+    {{- with .Values.networkPolicy.extraIngress }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+{{- end }}
 {{- end }}

@@ -1,3 +1,4 @@
+{{- if include "dui.enabled" . }}
 {{- if not (or .Values.secrets.existing (include "dui.prepared" .)) }}
 {{- $name := include "dui.name" . }}
 {{- $old := lookup "v1" "Secret" .Release.Namespace $name }}
@@ -37,15 +38,13 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ $secret }}
-  labels:
-    {{- include "dui.labels" $ | nindent 4 }}
-  annotations:
-    # Keep this secret, because the volumes of the managers also stay. They only work with these keys.
-    helm.sh/resource-policy: keep
+  # Keep this secret, because the volumes of the managers also stay. They only work with these keys.
+  {{- include "dui.metadata" (dict "root" $ "annotations" (dict "helm.sh/resource-policy" "keep")) | nindent 2 }}
 type: Opaque
 data:
   {{- range $file, $text := $content }}
   {{ $file }}: {{ b64enc $text | quote }}
   {{- end }}
+{{- end }}
 {{- end }}
 {{- end }}

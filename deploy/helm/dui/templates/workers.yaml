@@ -1,11 +1,11 @@
+{{- if include "dui.enabled" . }}
 {{- $daemon := eq .Values.workers.kind "DaemonSet" }}
 {{- if or $daemon .Values.workers.replicas }}
 apiVersion: apps/v1
 kind: {{ .Values.workers.kind }}
 metadata:
   name: {{ include "dui.name" . }}-worker
-  labels:
-    {{- include "dui.labels" . | nindent 4 }}
+  {{- include "dui.metadata" (dict "root" .) | nindent 2 }}
 spec:
   {{- if not $daemon }}
   replicas: {{ .Values.workers.replicas }}
@@ -15,5 +15,6 @@ spec:
       {{- include "dui.selector" . | nindent 6 }}
       app.kubernetes.io/component: worker
   template:
-    {{- include "dui.pod" (dict "root" . "role" "worker" "of" .Values.workers) | nindent 4 }}
+    {{- include "dui.pod" (dict "root" . "role" "worker") | nindent 4 }}
+{{- end }}
 {{- end }}

@@ -1,38 +1,41 @@
+{{- if include "dui.enabled" . }}
+{{- $it := include "dui.role" (dict "root" . "role" "manager") | fromJson }}
 # For `helm test`: the first manager must answer under its name, and know a leader.
 # The client service also leads to workers, which must not see the admin token.
 apiVersion: v1
 kind: Pod
 metadata:
   name: {{ include "dui.name" . }}-test
+  {{- /* With the labels of the nodes, the Services would select it. */}}
+  {{- with omit (merge (dict) $it.podLabels (.Values.commonLabels | default (dict))) "app.kubernetes.io/name" }}
+  labels:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
   annotations:
-    helm.sh/hook: test
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    {{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+    {{- merge $hook (.Values.commonAnnotations | default (dict)) | toYaml | nindent 4 }}
 spec:
   restartPolicy: Never
   automountServiceAccountToken: false
   enableServiceLinks: false
+  {{- with $it.serviceAccountName }}
+  serviceAccountName: {{ quote . }}
+  {{- end }}
   securityContext:
-    runAsNonRoot: true
-    runAsUser: 65532
-    runAsGroup: 65532
-    fsGroup: 65532
-    seccompProfile:
-      type: RuntimeDefault
+    {{- toYaml $it.podSecurityContext | nindent 4 }}
+  {{- include "dui.placement" (dict "root" . "of" .Values.managers) }}
   containers:
     - name: leader
       image: {{ include "dui.image" . }}
       imagePullPolicy: {{ .Values.image.pullPolicy }}
       {{- $isPrepared := include "dui.prepared" . }}
       {{- if $isPrepared }}
-      args: ["health", "--ready", "--addr", "http://{{ include "dui.name" . }}-manager-0.{{ include "dui.name" . }}-nodes:8888"]
+      args: ["health", "--ready", "--addr", "http://{{ include "dui.name" . }}-manager-0.{{ include "dui.name" . }}-nodes:{{ $it.ports.health }}"]
       {{- else }}
-      args: ["leader", "--addr", "http://{{ include "dui.name" . }}-manager-0.{{ include "dui.name" . }}-nodes:7777", "--token-file", "/secrets/admin.token"]
+      args: ["leader", "--addr", "http://{{ include "dui.name" . }}-manager-0.{{ include "dui.name" . }}-nodes:{{ $it.ports.client }}", "--token-file", "/secrets/admin.token"]
       {{- end }}
       securityContext:
-        allowPrivilegeEscalation: false
-        readOnlyRootFilesystem: true
-        capabilities:
-          drop: [ALL]
+        {{- toYaml $it.containerSecurityContext | nindent 8 }}
       {{- if not $isPrepared }}
       volumeMounts:
         - {name: secrets, mountPath: /secrets, readOnly: true}
@@ -43,3 +46,4 @@ spec:
         items: [{key: admin.token, path: admin.token}]
         defaultMode: 0440
       {{- end }}
+{{- end }}
