@@ -1,33 +1,73 @@
-# Programs of which only one may run at a time. They use the cluster of deploy/docker.
+# Programs beside the cluster of deploy/compose: web servers behind HAProxy, a leader and a job.
+# Copy this file there as compose.override.yaml. docs/example.md has the commands.
 #
-#   deploy/create-secrets.sh deploy/docker/secrets programs
-#   docker-compose --file deploy/docker/compose.yaml up --detach
-#   docker-compose --file deploy/programs/compose.yaml up --detach --build --scale worker=2 --scale web=2
-#   docker-compose --file deploy/docker/compose.yaml exec m1 /dui elections
-#
-# Put your own commands after the two dashes. docs/locks.md explains
-# the commands of dui.
+# Put your own commands after the two dashes.
 
 x-program: &program
   image: dui-programs
   build:
-    context: .
+    context: ../example
     args:
       DUI_IMAGE: ${DUI_IMAGE:-dui}
-  networks: [cluster]
+      BASE_IMAGE: ${BASE_IMAGE:-busybox:stable}
   environment:
-    # If one node does not answer, dui uses the next one.
-    DUI_ADDR: m1:7777,m2:7777,m3:7777
-    # This token has the role `write`.
+    # This name leads to any node.
+    DUI_ADDR: https://dui:7777
+    DUI_CA_FILE: /run/secrets/ca
     DUI_TOKEN_FILE: /run/secrets/token
-  secrets: [token]
+  secrets: [ca, token]
+  tmpfs: ["/tmp:mode=1777"]
   # This init process removes processes that have ended.
   init: true
-  restart: always
-  # The time that the command has to end.
-  stop_grace_period: 30s
+  restart: unless-stopped
+  # More than the 3 s of --drain and the 10 s of --stop-timeout.
+  stop_grace_period: 15s
+
+# The instances are in other containers, so the checks must be allowed to reach them.
+x-checks: &checks
+  DUI_CHECK_SUBNETS: &subnet ${SUBNET:-10.86.0}.0/24
+
+# DNS has no tokens. Only the containers of this project and their host reach it.
+x-dns: &dns
+  <<: *checks
+  DUI_DNS_BIND: 0.0.0.0
+  DUI_DNS_PORT: "8600"
 
 services:
+  # HAProxy needs name servers whose addresses do not change.
+  m1:
+    environment: *dns
+    networks: {default: {ipv4_address: "${SUBNET:-10.86.0}.251"}}
+  m2:
+    environment: *dns
+    networks: {default: {ipv4_address: "${SUBNET:-10.86.0}.252"}}
+  m3:
+    environment: *dns
+    networks: {default: {ipv4_address: "${SUBNET:-10.86.0}.253"}}
+  worker:
+    environment: *checks
+
+  # Any number of replicas. Each answers with a key of the cluster and the name of its container.
+  web:
+    <<: *program
+    command:
+      - sh
+      - -ec
+      - |
+        greeting=$$(dui get app/greeting --consistent)
+        echo "$$greeting from $$(hostname)" >/tmp/index.html
+        exec dui service run web --port 8080 --http / -- httpd -f -p 8080 -h /tmp
+  haproxy:
+    image: ${HAPROXY_IMAGE:-haproxy:lts}
+    environment:
+      SUBNET: ${SUBNET:-10.86.0}
+    volumes: ["../example/haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro"]
+    ports: ["127.0.0.1:${PORT:-8080}:8080"]
+    restart: unless-stopped
+  # Only one of these containers works. If it stops, the next one begins.
+  indexer:
+    <<: *program
+    command: ["dui", "elect", "app/indexer", "--", "sh", "-c", "while sleep 1; do echo working; done"]
   # A job at every full minute. One container runs it, and the others skip it.
   nightly:
     <<: *program
@@ -36,23 +76,17 @@ services:
       - -c
       - |
         while sleep $$((60 - $$(date +%s) % 60)); do
-          dui lock nightly --cooldown 30s -- sh -c 'echo "a job with token $$DUI_TOKEN_REVISION"' || true
+          dui lock app/nightly --cooldown 30s -- sh -c 'echo "a job with token $$DUI_TOKEN_REVISION"' || true
         done
-  # Only one of these workers runs. The others wait. If it stops, the next one starts.
-  worker:
-    <<: *program
-    command: ["dui", "elect", "worker", "--", "sh", "-c", "while sleep 1; do echo working; done"]
-  # Only the leader serves this port. All of these containers have the name
-  # `web`, so clients try their addresses one after another.
-  web:
-    <<: *program
-    command: ["dui", "elect", "web", "--", "httpd", "-f", "-p", "8080", "-h", "/etc"]
 
 networks:
-  cluster:
-    external: true
-    name: docker_default
+  default:
+    ipam:
+      config:
+        - subnet: *subnet
 
 secrets:
+  ca:
+    file: ./secrets/ca.pem
   token:
-    file: ../docker/secrets/programs.token
+    file: ./secrets/app.token
