@@ -9,7 +9,7 @@
 //! send it. Without a leader, a known host still gets what this manager has: managers with different
 //! keys could not elect one otherwise.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
 use dui_core::{NodeId, NodeName};
@@ -20,6 +20,12 @@ use crate::certificate::{CannotSign, Certificate, Validity, names_of, tls_name};
 use crate::messages::{Credentials, JoinRequest};
 use crate::secrets::{Secrets, id_of, id_of_invitation};
 
+/// Istio's sidecar passes each connection on from one of these. A proxy that uses 127.0.0.1 may serve
+/// anybody, so a worker's word about its address does not count there.
+const SIDECAR: [IpAddr; 2] = [
+    IpAddr::V4(Ipv4Addr::new(127, 0, 0, 6)),
+    IpAddr::V6(Ipv6Addr::from_bits(6)),
+];
 /// The size of a public key of P-256.
 const KEY_BYTES: usize = 65;
 /// How long a renewal waits for the leader. After that, the host gets unconfirmed credentials.
@@ -94,9 +100,8 @@ impl Issuer {
         // A manager could sign any certificate itself.
         let is_manager = standing.as_ref().is_some_and(|it| it.host.is_manager);
         let advertised = said.ip.parse::<IpAddr>().ok();
-        // A sidecar of this manager passes each connection on from a loopback address.
         let is_claimed = !is_manager
-            && from.is_some_and(|it| it.is_loopback())
+            && from.is_some_and(|it| SIDECAR.contains(&it))
             && advertised.is_some_and(|it| !it.is_loopback());
         let ip = if is_manager || is_claimed {
             advertised

@@ -71,7 +71,7 @@ pub struct Visit {
     /// The id of the workers' invitation that was made with the secrets. A new roster begins with it.
     #[prost(string, optional, tag = "6")]
     pub first_invitation: Option<String>,
-    /// The loopback address of the connection, if a sidecar hides the worker. The address in `host` is
+    /// The source of the connection, if a sidecar hides the worker. The address in `host` is
     /// then only its word.
     #[prost(string, optional, tag = "7")]
     pub seen_at: Option<String>,
