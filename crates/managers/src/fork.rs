@@ -52,6 +52,14 @@ impl Fork {
     }
 }
 
+impl ClusterId {
+    /// Whether the cluster has begun with the data of another, by a restore or a recovery.
+    #[doc(hidden)]
+    pub fn is_successor(self) -> bool {
+        Fork::of(self).is_some()
+    }
+}
+
 fn checked(id: u128) -> u128 {
     let rest = id & !CHECK;
     let hash = blake3::derive_key("dui v1 fork", &rest.to_be_bytes());

@@ -6,14 +6,6 @@ use std::fmt;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ClusterId(pub u128);
 
-impl ClusterId {
-    /// Whether the cluster has begun with the data of another, by a restore or a recovery.
-    #[doc(hidden)]
-    pub fn is_successor(self) -> bool {
-        crate::fork::Fork::of(self).is_some()
-    }
-}
-
 impl fmt::Display for ClusterId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:032x}", self.0)

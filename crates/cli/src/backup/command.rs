@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf, absolute};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use nix::unistd::{AccessFlags, access};
 
 use crate::command_guard;
 use crate::exec::{End, GRACE, Job};
@@ -62,7 +63,7 @@ async fn complete(script: &str, file: &Path, time_max: Duration) -> Result<(End,
 
 fn has_shell() -> bool {
     let path = env::var_os("PATH").unwrap_or_else(|| "/bin:/usr/bin".into());
-    env::split_paths(&path).any(|it| it.join("sh").is_file())
+    env::split_paths(&path).any(|it| access(&it.join("sh"), AccessFlags::X_OK).is_ok())
 }
 
 /// What a shell would make of a script that is one program with arguments.

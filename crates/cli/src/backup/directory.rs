@@ -83,8 +83,10 @@ pub(super) fn list(dir: &Path) -> Result<(), Failure> {
 /// Revisions rise through restores too, and no wrong clock changes them. If a cluster has begun empty
 /// beside older backups, only an operator knows which is meant.
 pub(super) fn newest(path: &Path) -> Result<PathBuf, Failure> {
-    if path == "-" || !path.metadata().is_ok_and(|it| it.is_dir()) {
-        return Ok(path.into());
+    match path.metadata() {
+        Ok(found) if found.file_type().is_dir() && path != "-" => {}
+        // Whoever opens the path reports its errors.
+        _ => return Ok(path.into()),
     }
     let (all, dir) = (all_in(path)?, path.display());
     let Some((fullest, latest)) = all.iter().max_by_key(|it| it.revision).zip(all.last()) else {

@@ -111,7 +111,7 @@ fn a_copy_goes_from_a_cluster_to_a_new_one() {
     assert_eq!(refused.status.code(), Some(1));
     let said = stderr(&refused);
     assert!(said.contains("no backup of dui"), "{said}");
-    let refused = first.ask(&["restore", dirs.path().to_str().unwrap()]);
+    let refused = first.ask(&["restore", dirs.path().join("none").to_str().unwrap()]);
     assert!(stderr(&refused).contains("cannot read"));
     let restored = first.ask(&["restore", path, "--json"]);
     let restored: Value = serde_json::from_slice(&restored.stdout).unwrap();

@@ -138,14 +138,13 @@ pub(super) async fn looked_up(hosts: &[String], time_max: Duration) -> Vec<IpAdd
 
 /// Also warns of an open file. A refusal would stop a node whose platform sets the mode.
 pub(super) fn pin_of(secrets: &Path) -> Result<[u8; 16], String> {
-    if let Ok(found) = fs::metadata(secrets)
-        && let Some(reason) = keys::judge(secrets, &found).unwrap_or_else(Some)
-    {
+    let pin = digest(read_secrets(secrets)?.secrets.unwrap_or_default().ca());
+    let found =
+        fs::metadata(secrets).map_err(|it| format!("cannot read {}: {it}", secrets.display()))?;
+    if let Some(reason) = keys::judge(secrets, &found).unwrap_or_else(Some) {
         tracing::warn!(target: "dui", event = "key_file_open", reason = format!("--secrets: {reason}"));
     }
-    Ok(digest(
-        read_secrets(secrets)?.secrets.unwrap_or_default().ca(),
-    ))
+    Ok(pin)
 }
 
 pub(super) fn found(config: &Config, mut said: Host) -> Result<HostFile, String> {

@@ -86,8 +86,8 @@ impl Host {
             Some(Way::Init) => Start::Init,
             // The same line restarts the node, also if the file is gone by then.
             Some(Way::Restore(path)) => Start::Restore(match path {
-                Some(path) if file.is_none() || path.exists() => Some(pin_of(path)?),
-                _ => None,
+                Some(path) if file.is_some() && is_gone(path) => None,
+                path => path.as_deref().map(pin_of).transpose()?,
             }),
             Some(Way::Prepared(path)) => Start::Prepared(pin_of(path)?),
             Some(Way::Join(token)) => Start::Join(token),
@@ -452,4 +452,10 @@ async fn apart<T: Send + 'static>(
     spawn_blocking(work)
         .await
         .map_err(|error| error.to_string())?
+}
+
+/// A link counts as gone with its target. Whoever reads the file reports other errors.
+fn is_gone(path: &std::path::Path) -> bool {
+    path.metadata()
+        .is_err_and(|it| it.kind() == std::io::ErrorKind::NotFound)
 }

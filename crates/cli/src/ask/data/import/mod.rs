@@ -163,7 +163,7 @@ async fn copy(
     // A file can be read twice. If it has a bad record, the second pass stops there, and says so.
     if args.consistent
         && args.from <= 1
-        && args.file.is_file()
+        && is_file(&args.file)?
         && let Ok(mut records) = whole::read(args, store, &mut Losses::default())
         && make_room(&batch.client, args, &mut records).await?
     {
@@ -248,4 +248,13 @@ fn unfinished(Failure { code, text }: Failure, line: u64) -> Failure {
         ),
     };
     Failure { code, text }
+}
+
+/// A pipe can be read only once.
+fn is_file(path: &std::path::Path) -> Result<bool, Failure> {
+    if path == "-" {
+        return Ok(false);
+    }
+    let unread = |error| Failure::failed(format!("cannot read {}: {error}", path.display()));
+    Ok(path.metadata().map_err(unread)?.file_type().is_file())
 }
