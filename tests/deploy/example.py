@@ -89,7 +89,8 @@ class Helm:
                 "kubectl create secret generic dui-workers --from-file=secrets/worker.join\n"
                 "helm install dui deploy/helm/dui --values deploy/example/values.yaml --set image.tag=latest --wait\n"
                 + STEPS[1])
-        self.servers = [self.sh("kubectl get service dui-dns --output jsonpath={.spec.clusterIP}")] * 3
+        # Each query reaches a random manager, so a third of them reach the one that is being replaced.
+        self.servers = [self.sh("kubectl get service dui-dns --output jsonpath={.spec.clusterIP}")] * 10
 
     def sh(self, script):
         return bash(script, "docker", "exec", self.cluster.machine.container)

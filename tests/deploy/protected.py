@@ -317,7 +317,9 @@ class Helm(Losses, unittest.TestCase):
         self.sh("helm upgrade dui deploy/helm/dui --reuse-values --set image.tag=latest --wait")
 
     def install_prepared_release(self):
-        self.install("release", "image.tag=release,settings.DUI_BACKUP_INTERVAL=5s,settings.DUI_EXPECT=3")
+        # The release's chart renders DUI_EXPECT twice, which only the method of Helm 3 accepts.
+        self.install("release", "image.tag=release,settings.DUI_BACKUP_INTERVAL=5s,settings.DUI_EXPECT=3 "
+                     "--server-side=false")
 
     def upgrade_prepared(self):
         self.upgrade()
