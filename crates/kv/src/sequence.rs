@@ -9,6 +9,7 @@
 //! finds the index of an item. Then the list works as a sorted map. The caller can also
 //! count the items in a range without reading them.
 
+mod splice;
 mod totals;
 
 use std::slice;
@@ -349,7 +350,13 @@ fn join<T: Clone>(children: &mut Vec<Child<T>>, at: usize) {
 /// items one by one, because no search is needed.
 impl<T: Clone> FromIterator<T> for Sequence<T> {
     fn from_iter<I: IntoIterator<Item = T>>(items: I) -> Self {
-        let mut level = nodes(items, Node::Leaf);
+        Self::above(nodes(items, Node::Leaf))
+    }
+}
+
+impl<T: Clone> Sequence<T> {
+    /// The list with these leaves.
+    fn above(mut level: Vec<Child<T>>) -> Self {
         while level.len() > 1 {
             level = nodes(level, Node::Inner);
         }
@@ -464,6 +471,27 @@ mod tests {
             check(&list, &model);
             for (copy, model) in &copies {
                 check(copy, model);
+            }
+        }
+
+        #[test]
+        fn a_spliced_list_has_the_new_items_and_can_be_changed_further(
+            filled in prop_oneof![0_u32..70, 0_u32..3_000],
+            splices in prop::collection::vec((any::<[prop::sample::Index; 2]>(), 0_u32..1_500), 1..5),
+        ) {
+            let mut model: Vec<u32> = (0..filled).collect();
+            let mut list: Sequence<u32> = model.iter().copied().collect();
+            for (ends, added) in splices {
+                let [one, other] = ends.map(|it| it.index(model.len() + 1));
+                let places = one.min(other)..one.max(other);
+                let spliced = list.spliced(places.clone(), 0..added);
+                check(&list, &model);
+                list = spliced;
+                model.splice(places.clone(), 0..added);
+                list.insert(places.start, 7);
+                model.insert(places.start, 7);
+                prop_assert_eq!(list.remove(model.len() / 2), model.remove(model.len() / 2));
+                check(&list, &model);
             }
         }
 

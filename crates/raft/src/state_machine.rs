@@ -225,10 +225,14 @@ impl StateMachine {
         let mut most = Effect::Nothing;
         self.agreed.send_if_modified(|agreed| {
             let mut is_news = false;
-            while let Some(entry) = batch.pop_front_if(|next| {
-                self.spent += agreed.cost(next);
+            let mut fits = |cost| {
+                self.spent += cost;
                 self.spent <= TURN_COST
-            }) {
+            };
+            while let Some(outcome) = batch.front().and_then(|it| agreed.take_if(it, &mut fits))
+                && let Some(entry) = batch.pop_front()
+            {
+                outcomes.push(outcome);
                 let effect = Effect::of(&entry);
                 is_news |= effect == Effect::Nothing;
                 most = most.max(effect);
@@ -238,9 +242,7 @@ impl StateMachine {
                     let version = to.0;
                     tracing::info!(target: "dui", event = "cluster_version_raised", version);
                 }
-                let is_blank = matches!(entry.payload, EntryPayload::Blank);
-                outcomes.push(agreed.take(entry));
-                if is_blank {
+                if matches!(entry.payload, EntryPayload::Blank) {
                     self.checks.begin(Checkpoint {
                         index: agreed.index(),
                         state: agreed.state.clone(),

@@ -30,12 +30,16 @@ impl Store {
         self.cost_at(change, 0)
     }
 
+    pub(super) fn cost_of_stamped(&self, stamped: &Stamped, now_ms: u64) -> usize {
+        let inner = stamped.change.as_ref();
+        inner.map_or(1, |it| self.cost_at(it, now_ms))
+    }
+
     fn cost_at(&self, change: &Change, now_ms: u64) -> usize {
         1 + match change.kind() {
             Kind::Plain => self.cost_of_plain(change, now_ms),
             Kind::Stamped(it) => {
-                let inner = Stamped::decode(it).ok().and_then(|it| it.change);
-                return inner.map_or(1, |it| self.cost_at(&it, now_ms));
+                return Stamped::decode(it).map_or(1, |it| self.cost_of_stamped(&it, now_ms));
             }
             Kind::Consul(it) => {
                 Request::decode(it).map_or(0, |it| self.consul_visits(&it))

@@ -36,7 +36,7 @@ use crate::request::{
 use crate::response::{Body, Response};
 use crate::roster::Roster;
 use crate::sequence::Sequence;
-use crate::stamp::Callers;
+use crate::stamp::{Callers, Stamped};
 use crate::txn;
 use crate::versions::{AllVersions, Changes, KvHash, Versions};
 
@@ -299,12 +299,36 @@ impl Store {
     /// [`Error`]: the request was refused, and has changed nothing. Every
     /// manager gets the same error.
     pub fn apply(&mut self, command: &Command) -> Result<Response, Error> {
-        self.now_ms = self.now_ms.max(command.now_ms);
+        self.apply_at(command.now_ms, |store| match &command.change {
+            Some(change) => store.change(change),
+            None => Ok(store.respond(Body::Done)),
+        })
+    }
+
+    /// Applies the command if its [cost](Self::cost) `fits`. A stamp is decoded once for both.
+    #[doc(hidden)]
+    pub fn apply_if(
+        &mut self,
+        command: &Command,
+        fits: impl FnOnce(usize) -> bool,
+    ) -> Option<Result<Response, Error>> {
+        if let Some(Kind::Stamped(it)) = command.change.as_ref().map(Change::kind)
+            && let Ok(stamped) = decode::<Stamped>(it)
+        {
+            return fits(self.cost_of_stamped(&stamped, command.now_ms))
+                .then(|| self.apply_at(command.now_ms, |store| store.apply_stamped(stamped)));
+        }
+        fits(self.cost(command)).then(|| self.apply(command))
+    }
+
+    fn apply_at(
+        &mut self,
+        now_ms: u64,
+        change: impl FnOnce(&mut Self) -> Result<Response, Error>,
+    ) -> Result<Response, Error> {
+        self.now_ms = self.now_ms.max(now_ms);
         self.consul.end_delays(self.now_ms);
-        let result = match &command.change {
-            Some(change) => self.change(change),
-            None => Ok(self.respond(Body::Done)),
-        };
+        let result = change(self);
         self.commit();
         self.mark();
         let quota = self.quota_bytes();
@@ -444,9 +468,7 @@ impl Store {
     /// Revokes a lease. Deletes all of its keys in one revision.
     fn revoke(&mut self, id: i64) -> bool {
         let keys: Vec<Record> = self.versions.leased(id).cloned().collect();
-        for record in &keys {
-            self.versions.delete(Keys::One(record.key()));
-        }
+        self.versions.delete_all(&keys);
         self.end_session(id);
         self.leases.remove(id)
     }

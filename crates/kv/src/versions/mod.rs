@@ -13,6 +13,7 @@
 mod adopt;
 mod all;
 mod changes;
+mod delete;
 mod graves;
 mod hash;
 mod past;
@@ -189,25 +190,6 @@ impl Versions {
         }
     }
 
-    /// Deletes keys. Returns their last versions.
-    pub(crate) fn delete(&mut self, keys: Keys<'_>) -> Vec<Record> {
-        let range = self.places(keys);
-        let mut deleted = Vec::with_capacity(range.len());
-        for _ in range.clone() {
-            let old = self.current.remove(range.start);
-            let mod_revision = self.committed + 1;
-            let deletion = self.change(KeyValue {
-                key: old.key(),
-                mod_revision,
-                ..KeyValue::default()
-            });
-            self.retire(old.clone());
-            self.keep_old(deletion);
-            deleted.push(old);
-        }
-        deleted
-    }
-
     /// Ends the transaction. All of its changes get the same revision.
     pub(crate) fn commit(&mut self) {
         self.committed = self.revision();
@@ -226,6 +208,13 @@ impl Versions {
     }
 
     fn change(&mut self, version: KeyValue<'_>) -> Record {
+        let record = self.record(version);
+        self.history.push(record.clone());
+        record
+    }
+
+    /// The record of the next change. The caller adds it to the indexes.
+    fn record(&mut self, version: KeyValue<'_>) -> Record {
         let mut buffer = [0; STAMP_BYTES_MAX];
         let stamp = self
             .pen
@@ -234,7 +223,6 @@ impl Versions {
         let record = Record::stamped(self.changes, stamp.unwrap_or_default(), version);
         self.changes += 1;
         self.bytes += record.size();
-        self.history.push(record.clone());
         record
     }
 

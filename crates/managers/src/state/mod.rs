@@ -286,6 +286,19 @@ impl State {
         }
     }
 
+    /// Applies a command of the consistent entries if its cost `fits`.
+    #[doc(hidden)]
+    pub fn apply_if(
+        &mut self,
+        command: &dui_kv::Command,
+        fits: impl FnOnce(usize) -> bool,
+    ) -> Option<Outcome> {
+        Some(Outcome {
+            kv: Some(self.kv.apply_if(command, fits)?),
+            revision: self.revision,
+        })
+    }
+
     /// Applies a record that raises the cluster version.
     pub fn raise_version(&mut self, version: ClusterVersion) {
         self.version = self.version.max(Some(version));

@@ -1,6 +1,8 @@
 //! Entries: reads, writes, transactions, compactions and alarms.
 
+use std::borrow::Cow;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use dui_flow::priority::{Priority, URGENT_BYTES_MAX};
 use dui_kv::{
@@ -19,6 +21,10 @@ use super::lock::queue::place_taken_by;
 use super::reply::Reply;
 use super::rights::judge::grant_in;
 use super::route::{Call, Effect, Needs, Plan};
+
+/// The default timeout of a write that deletes a range, which can hold millions of keys. It applies
+/// only while there is a leader.
+const DELETION_MAX: Duration = Duration::from_secs(60);
 
 impl Service {
     /// The entry of `key`. The result reflects every write that was complete before the call.
@@ -102,8 +108,14 @@ impl Service {
         let mut pending = Pending(is_counted.then(|| &self.replica().failed_writes));
         let is_too_large =
             self.priority != Priority::Normal && write.0.encoded_len() > URGENT_BYTES_MAX;
-        let normal = is_too_large.then(|| self.clone().with_priority(Priority::Normal));
-        let written = normal.as_ref().unwrap_or(self).call(write).await;
+        let mut service = Cow::Borrowed(self);
+        if is_too_large {
+            service.to_mut().priority = Priority::Normal;
+        }
+        if self.timeout == TIME_MAX && deletes_range(&write.0) {
+            service.to_mut().timeout = DELETION_MAX;
+        }
+        let written = service.call(write).await;
         if matches!(written, Ok(_) | Err(Error::Refused(_))) {
             pending.0 = None;
         }
@@ -465,6 +477,21 @@ fn txn_in(change: &Change) -> Option<&TxnRequest> {
         Change::Txn(txn) => Some(txn),
         Change::Once(once) => txn_in(once.change.as_ref()?),
         _ => None,
+    }
+}
+
+fn deletes_range(change: &Change) -> bool {
+    fn in_txn(txn: &TxnRequest) -> bool {
+        let mut operations = txn.success.iter().chain(&txn.failure);
+        operations.any(|it| match &it.request {
+            Some(Operation::Delete(delete)) => !delete.range_end.is_empty(),
+            Some(Operation::Txn(nested)) => in_txn(nested),
+            _ => false,
+        })
+    }
+    match change {
+        Change::Delete(delete) => !delete.range_end.is_empty(),
+        _ => txn_in(change).is_some_and(in_txn),
     }
 }
 

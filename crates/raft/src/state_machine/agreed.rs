@@ -69,6 +69,20 @@ impl Agreed {
         }
     }
 
+    /// Applies the next record if its cost `fits`.
+    pub(super) fn take_if(
+        &mut self,
+        entry: &Entry,
+        fits: impl FnOnce(usize) -> bool,
+    ) -> Option<Outcome> {
+        let EntryPayload::Normal(Command::Kv(command)) = &entry.payload else {
+            return fits(self.cost(entry)).then(|| self.take(entry.clone()));
+        };
+        let outcome = Arc::make_mut(&mut self.state).apply_if(command, fits)?;
+        self.applied = Some(entry.log_id);
+        Some(outcome)
+    }
+
     /// Applies the next record.
     pub(crate) fn take(&mut self, entry: Entry) -> Outcome {
         let state = &mut self.state;
