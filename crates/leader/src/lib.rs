@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   write ───▶ write_queue: a turn, by cost ─▶ rights ─▶ space ─┐
-//!   renew ───▶ renewal_queue: a turn, a batch every 20 ms ──────┼─▶ + agreed time ─▶ Raft log
+//!   renew ───▶ renewal_queue: a turn, a batch every 20 ms ──────┼─▶ + agreed time ─▶ rounds ─▶ Raft log
 //!   upkeep ──▶ policy: expiry, compaction, the quota ───────────┘     (lease_clock)
 //! ```
 //!
@@ -13,8 +13,8 @@
 //! - A leader *pauses* the clock while it has no majority.
 //! - A lease is *spared* while its renewal is under way.
 //!
-//! The crate reads no clock of the system, and owns no thread. `lease_clock`, `policy` and `room` get
-//! the time as an argument. The rest asks its [`Shell`], and waits by the timers of the runtime. So a
+//! The crate reads no clock of the system, and owns no thread. `lease_clock`, `policy`, `room` and
+//! `round_plan` get the time as an argument. The rest asks its [`Shell`], and waits by the timers of the runtime. So a
 //! node and the simulator run the same code.
 //!
 //! This crate is a part of `dui`, and promises no interface of its own.
@@ -27,6 +27,8 @@ mod policy;
 mod renew;
 mod renewal_queue;
 mod room;
+mod round_plan;
+mod rounds;
 mod shell;
 mod state;
 mod upkeep;

@@ -10,6 +10,7 @@ use tokio::time::sleep;
 
 use crate::error::Error;
 use crate::renewal_queue::Batch;
+use crate::round_plan::Haste;
 use crate::state::Leader;
 
 /// How long the leader collects renewals before it writes them in one command.
@@ -54,7 +55,11 @@ impl Leader {
     async fn write_batch(&self, batch: Batch) {
         let ids = batch.leases();
         let renew = Change::KeepAlive(LeaseIds { ids });
-        let written = async { self.propose(&*self.led_group()?, renew, None).await }.await;
+        let written = async {
+            self.propose(&self.rounds()?, renew, None, Haste::Urgent)
+                .await
+        }
+        .await;
         batch.answer(written.map(|response| match response.body {
             Body::Leases(leases) => leases,
             _ => Vec::new(),

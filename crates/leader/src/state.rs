@@ -1,10 +1,12 @@
 //! State: the state that a manager keeps for its terms, and the one way into the log.
 
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
+use std::task::Poll;
 
 use dui_core::mutex::lock;
 use dui_kv::{Change, Response, Store};
-use dui_managers::state::Command;
 use dui_raft::group::{Group, GroupError};
 use dui_raft::state_machine::KvObserver;
 use tokio::sync::{Notify, oneshot};
@@ -14,6 +16,8 @@ use crate::error::Error;
 use crate::lease_clock::LeaseClock;
 use crate::policy::Policy;
 use crate::renewal_queue::RenewalQueue;
+use crate::round_plan::Haste;
+use crate::rounds::Rounds;
 use crate::shell::Shell;
 use crate::write_queue::WriteQueue;
 
@@ -34,7 +38,7 @@ pub struct Leader {
 #[derive(Debug)]
 pub(crate) struct Term {
     pub(crate) number: u64,
-    pub(crate) group: Arc<Group>,
+    pub(crate) rounds: Arc<Rounds>,
     /// Whether the lease clock is set. Until then, the leader must not write.
     pub(crate) is_ready: bool,
     /// Whether the shell misses a majority.
@@ -90,11 +94,15 @@ impl Leader {
 
     /// The Raft group, if this manager leads it and can accept requests.
     pub fn led_group(&self) -> Result<Arc<Group>, Error> {
+        Ok(self.rounds()?.group.clone())
+    }
+
+    pub(crate) fn rounds(&self) -> Result<Arc<Rounds>, Error> {
         let term = lock(&self.term);
         let term = term.as_ref().filter(|it| it.is_ready);
         let term = term.ok_or(Error::NotLeader)?;
         match term.is_doubted {
-            false => Ok(term.group.clone()),
+            false => Ok(term.rounds.clone()),
             // If a leader without a majority accepted changes, its log would grow without a limit.
             true => Err(GroupError::NoMajority.into()),
         }
@@ -109,13 +117,26 @@ impl Leader {
 
     // --- commands ---
 
+    /// Runs `writes`. Those of them that wait for no turn share one round, and so one sync.
+    pub async fn together<T>(&self, writes: impl Future<Output = T>) -> Result<T, Error> {
+        let (rounds, mut writes) = (self.rounds()?, pin!(writes));
+        let begin =
+            poll_fn(|it| Poll::Ready(rounds.together(&*self.shell, || writes.as_mut().poll(it))));
+        Ok(match begin.await {
+            Poll::Ready(written) => written,
+            Poll::Pending => writes.await,
+        })
+    }
+
     /// Writes a change without a turn, and waits until this manager has applied it.
     pub(crate) async fn propose(
         &self,
-        group: &Group,
+        rounds: &Arc<Rounds>,
         change: Change,
         author: Option<Author>,
+        haste: Haste,
     ) -> Result<Response, Error> {
+        let group = &rounds.group;
         let caller =
             || author.map_or_else(String::new, |it| it.text(&group.agreed().borrow().state));
         let change = group.version().stamp(change, self.shell.wall_ms(), caller);
@@ -123,7 +144,8 @@ impl Leader {
             now_ms: self.now_ms(),
             change: Some(change),
         };
-        let outcome = group.write(Command::Kv(command)).await?;
+        let command = group.checked(command).await?;
+        let outcome = rounds.write(&*self.shell, command, haste).await?;
         let response = outcome.kv.ok_or_else(|| {
             Error::Unknown("the managers' log has answered another command".into())
         })?;

@@ -19,6 +19,8 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use crate::error::Error;
 use crate::policy::Next;
+use crate::round_plan::Haste;
+use crate::rounds::Rounds;
 use crate::state::{Leader, Term, entries_of};
 
 /// The minimum interval between two checks for expired leases and old history. The interval applies
@@ -63,19 +65,20 @@ impl Leader {
 
     fn start(self: &Arc<Self>, seen: Leadership, on_ready: impl FnOnce() + Send + 'static) -> Term {
         let (_upkeep, ended) = oneshot::channel();
-        let (leader, group, term) = (self.clone(), seen.group.clone(), seen.term);
+        let rounds = Rounds::new(seen.group);
+        let (leader, own, term) = (self.clone(), rounds.clone(), seen.term);
         self.shell.spawn(Box::pin(async move {
             tokio::select! {
                 biased;
                 _ = ended => {}
-                Err(reason) = leader.keep_up(&group, term, on_ready) => {
+                Err(reason) = leader.keep_up(&own, term, on_ready) => {
                     tracing::debug!(target: "dui", event = "entries_not_led", term, %reason);
                 }
             }
         }));
         Term {
             number: term,
-            group: seen.group,
+            rounds,
             is_ready: false,
             is_doubted: seen.is_doubted,
             _upkeep,
@@ -85,10 +88,11 @@ impl Leader {
     /// Returns when this manager no longer leads.
     async fn keep_up(
         &self,
-        group: &Group,
+        rounds: &Arc<Rounds>,
         term: u64,
         on_ready: impl FnOnce(),
     ) -> Result<Infallible, GroupError> {
+        let group = &*rounds.group;
         confirm(group).await?;
         let admission = &self.policy.admission;
         admission.begin();
@@ -102,7 +106,7 @@ impl Leader {
             was_lowered = log_quota(admission, group, was_lowered);
             let next_ms = match (next, admission.due(group)) {
                 (Next::Propose(change), _) | (_, Some(change)) => {
-                    self.carry_out(group, change).await?;
+                    self.carry_out(rounds, change).await?;
                     continue;
                 }
                 (Next::Wait(next_ms), None) => next_ms.unwrap_or(u64::MAX),
@@ -127,9 +131,10 @@ impl Leader {
 
     /// Writes a change that the leader itself has decided on. If the entries have changed in
     /// the meantime, the store may refuse the change. That is not an error.
-    async fn carry_out(&self, group: &Group, change: Change) -> Result<(), GroupError> {
+    async fn carry_out(&self, rounds: &Arc<Rounds>, change: Change) -> Result<(), GroupError> {
+        let group = &*rounds.group;
         // Without a majority, the write lasts as long as the outage, and then succeeds.
-        let mut writing = pin!(self.propose(group, change, None));
+        let mut writing = pin!(self.propose(rounds, change, None, Haste::Urgent));
         let written = loop {
             match timeout(SILENCE_MAX, &mut writing).await {
                 Ok(written) => break written,

@@ -15,6 +15,7 @@ use crate::author::Author;
 use crate::bugs::Omission;
 use crate::error::Error;
 use crate::room::{BYTES_PER_COST, ROOM_MAX, Written};
+use crate::round_plan::Haste;
 use crate::shell::Shell;
 use crate::state::{Leader, entries_of};
 
@@ -43,7 +44,8 @@ impl Leader {
         mut change: Change,
         permit: impl FnOnce(&Store, &mut Change) -> Result<(Author, Kept), E>,
     ) -> Result<Response, E> {
-        let (group, writes) = (self.led_group()?, &self.writes);
+        let (rounds, writes) = (self.rounds()?, &self.writes);
+        let group = &*rounds.group;
         let visits = group.agreed().borrow().state.kv().cost_of(&change) as u64;
         let cost =
             ROOM_MAX.min(REQUEST_COST + visits + change.encoded_len() as u64 / BYTES_PER_COST);
@@ -63,17 +65,15 @@ impl Leader {
             Some(turn)
         };
         let was_alone = turn.as_ref().is_none_or(Turn::is_alone);
-        if !was_alone {
-            // Other changes are in progress. Yield, so that this thread first reads all requests
-            // that have arrived. The changes of these requests are then written together. They need
-            // only one disk sync, and one request to each follower.
-            tokio::task::yield_now().await;
-        }
-        let (author, kept) = permit(&entries_of(&group), &mut change)?;
+        let haste = match (priority, &turn) {
+            (Priority::Normal, Some(_)) => Haste::Normal { cost },
+            _ => Haste::Urgent,
+        };
+        let (author, kept) = permit(&entries_of(group), &mut change)?;
         let admitting = self
             .policy
             .admission
-            .admit(&group, &change, || self.now_ms());
+            .admit(group, &change, || self.now_ms());
         let space = admitting.await.map_err(Error::from)?;
         let _space = space.ok_or(Error::Refused(dui_kv::Error::NoSpace))?;
         if let Some(ledger) = ledger {
@@ -82,7 +82,7 @@ impl Leader {
         let leader = self.clone();
         let writing = async move {
             let began = leader.shell.now();
-            let response = leader.propose(&group, change, Some(author)).await;
+            let response = leader.propose(&rounds, change, Some(author), haste).await;
             drop(kept);
             if let (Some(turn), Ok(_) | Err(Error::Refused(_))) = (turn, &response) {
                 let (now, sizing) = (leader.shell.now(), &leader.writes.sizing);

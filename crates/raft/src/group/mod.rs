@@ -40,6 +40,7 @@ mod status;
 mod transfer;
 mod version;
 mod window;
+mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{self, Arc, OnceLock};
@@ -79,6 +80,8 @@ use parts::Parts;
 use remote::Network;
 use room::Room;
 pub use status::StatusWatch;
+#[doc(hidden)]
+pub use writes::Checked;
 
 /// Why an operation of a group failed.
 #[derive(Debug, thiserror::Error)]

@@ -308,6 +308,10 @@ impl LogStore {
         self.0.shared.metrics()
     }
 
+    pub(crate) fn sync_time(&self) -> std::time::Duration {
+        self.0.shared.sync_time()
+    }
+
     /// Writes all queued changes, and waits until they are durable. This takes about two
     /// syncs. Later changes are refused, but reads still work.
     pub fn close(&self) {

@@ -282,6 +282,11 @@ impl Shared {
         self.simulated_work.notify_one();
     }
 
+    pub(super) fn sync_time(&self) -> Duration {
+        let counts = &lock(&self.state).counts;
+        counts.recent.front().copied().unwrap_or(counts.first_sync)
+    }
+
     pub(super) fn metrics(&self) -> StoreMetrics {
         let state = lock(&self.state);
         let counts = &state.counts;
