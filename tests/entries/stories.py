@@ -1,4 +1,4 @@
-"""Stories of mistakes that are seen and taken back.
+"""Stories of mistakes that are seen and taken back, and of batches.
 
     python3 -m tests.entries.stories [TEST…]
 """
@@ -13,6 +13,7 @@ import shlex
 import subprocess
 import unittest
 
+from tests.entries import batches
 from tests.entries.shop import Shop, encoded, random_reverts
 from tests.entries.syncs import Syncs
 from tests.harness.joined import PATIENCE
@@ -293,6 +294,39 @@ class Mistakes(Story):
             source.write_text(json.dumps(state))
             self.dui("import", source, *words)
             self.assertTrue(self.values() == {f"shop/{key}": it for key, it in state.items()})
+
+
+class Batches(Story):
+    def test_operations_have_the_same_results_and_history_singly_and_in_batches(self):
+        manager, worker = self.begin()
+        town, shop = self.town, Shop(self.town, worker)
+        own = "--prefix", "one/own/", "--prefix", "many/own/"
+        tokens = {"all": town.token, "own": town.new_token(manager.host, "own", *own),
+                  "reader": town.dui(manager.host, "token", "create", "--role", "read", "--name", "reader").strip()}
+        self.answers(200, worker, tokens["reader"])
+        dead = shop.ask("POST", "/v1/leases?ttl=1m")["id"]
+        shop.ask("DELETE", f"/v1/leases/{dead}")
+        one, many = batches.Singly(town, worker, "one", tokens), batches.InBatches(town, worker, "many", tokens)
+        seen = set()
+        for singly, together in batches.play((one, many), random.Random(1), dead, 60):
+            self.assertEqual(together, singly)
+            seen |= {said.get("code") if status > 304 else status for status, said in singly}
+        self.assertLessEqual({200, "bad_parameter", "condition_failed", "role_too_low", "unknown_key", "unknown_lease"},
+                             seen)
+        self.assertEqual(many.history(), one.history())
+
+        def batch(operations):
+            status, text = many.ask("all", "POST", batches.BATCH, json.dumps({"operations": operations}))
+            lines = map(json.loads, text.splitlines())
+            return status, {it.get("index"): it.get("body", it).get("code") for it in lines}
+
+        put = {"method": "PUT", "path": "/v1/consistent/fine", "body": "1"}
+        bad = [{"path": "/v1/leave"}, {"path": batches.BATCH, "method": "POST"}, {"path": "/v1/consistent/a b"},
+               {"id": "1\n"}, {"body_base64": ""}, {"method": "HEAD"}]
+        self.assertEqual(batch([put | it for it in (*bad, {})]), (200, dict(enumerate(["bad_request"] * 6 + [None]))))
+        self.assertEqual(batch([]), (200, {}))
+        self.assertEqual(batch([put] * 129), (400, {None: "bad_request"}))
+        self.assertEqual(shop.ask("GET", "/v1/consistent/fine")["version"], 1)
 
 
 if __name__ == "__main__":

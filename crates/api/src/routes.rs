@@ -176,6 +176,7 @@ routes! {
         get "/v1/consistent:versions" Read Normal consistent::versions::list, direct;
         get "/v1/consistent:history" Read Normal consistent::history::list;
         get "/v1/consistent:room" Read Normal consistent::room::room;
+        post "/v1/consistent:batch" Read Normal consistent::batch::batch [|_| consistent::batch::BYTES_MAX];
         post "/v1/consistent:txn" Write Normal txn::txn [txn::bytes_max];
         post "/v1/consistent:compact" Write Urgent txn::compact;
         get "/v1/leases" Read Normal lease::list;
@@ -189,6 +190,7 @@ routes! {
         post "/v1/leases:watch" Write Normal holdings::watch [|_| holdings::BODY_BYTES_MAX];
         get "/v1/locks" Read Normal locks::list;
         get "/v1/locks/{name}" Read Normal locks::look;
+        post "/v1/locks/{name}/enter" Write Normal locks::enter;
         post "/v1/locks/{name}/acquire" Write Normal locks::acquire;
         post "/v1/locks/{name}/release" Write Urgent locks::release;
         post "/v1/jobs/{name}/begin" Write Normal jobs::begin;
@@ -441,6 +443,7 @@ mod tests {
         ("delete", "/v1/consistent/{key}", Some("write")),
         ("get", "/v1/consistent/{key}", Some("read")),
         ("put", "/v1/consistent/{key}", Some("write")),
+        ("post", "/v1/consistent:batch", Some("read")),
         ("post", "/v1/consistent:compact", Some("write")),
         ("get", "/v1/consistent:count", Some("read")),
         ("get", "/v1/consistent:history", Some("read")),
@@ -487,6 +490,7 @@ mod tests {
         ("get", "/v1/locks", Some("read")),
         ("get", "/v1/locks/{name}", Some("read")),
         ("post", "/v1/locks/{name}/acquire", Some("write")),
+        ("post", "/v1/locks/{name}/enter", Some("write")),
         ("post", "/v1/locks/{name}/release", Some("write")),
         ("get", "/v1/managers", Some("read")),
         ("post", "/v1/managers/{member}/demote", Some("admin")),

@@ -10,7 +10,7 @@ const WORDS: &[(&str, &str)] = &[
     (" (rename=true)", ""),
     ("or use force if", "or use --force if"),
     (
-        ", or combine many operations in one request (POST /v1/batch)",
+        ", or combine operations in a transaction, or for shared entries in POST /v1/batch",
         "",
     ),
     (

@@ -163,14 +163,14 @@ mod tests {
     #[test]
     fn every_method_that_an_older_leader_gets_has_a_path() {
         use Method::{
-            Accounts, Administer, Command, ConsulRead, ConsulTxn, ConsulWait, History, Login,
-            Rights, Room, Roster, Tie, Ties, Top,
+            Accounts, Administer, Command, ConsulRead, ConsulTxn, ConsulWait, Enter, History,
+            Login, Rights, Room, Roster, Tie, Ties, Top,
         };
         let all = (1..).map_while(|number| Method::try_from(number).ok());
         for method in all.filter(|it| {
             ![
                 Rights, Login, Accounts, Administer, Command, Roster, ConsulRead, ConsulTxn,
-                ConsulWait, Top, History, Tie, Ties, Room,
+                ConsulWait, Top, History, Tie, Ties, Room, Enter,
             ]
             .contains(it)
         }) {

@@ -41,7 +41,7 @@ use crate::access::sender::peer;
 use crate::access::shown::{Shown, bearer};
 use crate::access::users::Remembered;
 use crate::app::App;
-use crate::consistent::unread;
+use crate::consistent::{batch, unread};
 use crate::consul::store;
 use crate::etcd::{self, Call, Counted};
 use crate::exchange::answer::unbuffered;
@@ -201,7 +201,12 @@ impl Checked {
                         .unwrap_or_else(IntoResponse::into_response),
                     // The route of `/` needs a role, and a browser has none before its login.
                     None if ui::is_browser_at_root(&request) => ui::redirect(),
-                    _ => unbuffered(router.call(request).await?),
+                    _ => {
+                        if request.uri().path() == batch::PATH {
+                            request.extensions_mut().insert(router.clone());
+                        }
+                        unbuffered(router.call(request).await?)
+                    }
                 };
                 match !has_principal && call.as_ref().is_some_and(Call::is_stream) {
                     // It must not keep the memory that joins and logins need. HTTP/2 counts it.

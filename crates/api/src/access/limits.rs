@@ -34,7 +34,7 @@ pub(super) fn check_limits(
     check_rate(app, client, priority)
 }
 
-pub(super) fn check_rate(
+pub(crate) fn check_rate(
     app: &App,
     client: Option<&Consumer>,
     priority: Priority,
@@ -43,7 +43,7 @@ pub(super) fn check_rate(
         Some((rates, client)) if !rates.admit(client, priority, Instant::now()) => {
             Err(Refusal::new(
                 Code::TooManyRequests,
-                "this client sends more requests per second than the node allows (--requests-per-second): send fewer, or combine many operations in one request (POST /v1/batch)",
+                "this client sends more requests per second than the node allows (--requests-per-second): send fewer, or combine operations in a transaction, or for shared entries in POST /v1/batch",
             ))
         }
         _ => Ok(()),

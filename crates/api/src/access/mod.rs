@@ -3,7 +3,7 @@
 pub(crate) mod audit;
 pub(crate) mod auth;
 pub(crate) mod guard;
-mod limits;
+pub(crate) mod limits;
 pub(crate) mod openness;
 mod own_host;
 pub(crate) mod permission;

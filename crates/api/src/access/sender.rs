@@ -35,6 +35,23 @@ impl<S: Send + Sync> FromRequestParts<S> for Principal {
     }
 }
 
+/// All that a request says about its client, for the requests that are made on its behalf.
+pub(crate) struct Sender(pub(crate) Extensions);
+
+impl<S: Send + Sync> FromRequestParts<S> for Sender {
+    type Rejection = Refusal;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Refusal> {
+        let (all, mut own) = (&parts.extensions, Extensions::new());
+        own.insert(client(all)?.clone());
+        own.insert(identity(all));
+        if let Some(connection) = all.get::<Connection>() {
+            own.insert(ConnectInfo(connection.peer));
+        }
+        Ok(Self(own))
+    }
+}
+
 /// Returns the IP address of the client, or `None` if the server has not provided one.
 /// Our own server provides the address in `Connection`, and axum's server provides it
 /// in `ConnectInfo`.

@@ -47,12 +47,16 @@ pub(crate) async fn grant(
     Query(query): Query<GrantQuery>,
     once: Once,
 ) -> Result<Json<Lease>, Refusal> {
-    let ttl = query.ttl.as_deref().and_then(parse_duration);
-    let ttl = ttl.ok_or_else(|| {
+    granted(&app, ttl(query.ttl.as_deref())?, once)
+        .await
+        .map(Json)
+}
+
+pub(super) fn ttl(given: Option<&str>) -> Result<Duration, Refusal> {
+    given.and_then(parse_duration).ok_or_else(|| {
         let detail = "ttl: pass how long the lease lives, such as 10s or 1m";
         Refusal::new(Code::BadParameter, detail)
-    })?;
-    granted(&app, ttl, once).await.map(Json)
+    })
 }
 
 pub(super) async fn granted(app: &App, ttl: Duration, once: Once) -> Result<Lease, Refusal> {
@@ -201,7 +205,7 @@ fn page_of(list: dui_node::service::LeaseList, paging: Paging) -> Json<Page<Leas
     Page::json(LeaseList { leases }, cursor)
 }
 
-fn shown(id: i64, ttl: i64) -> Lease {
+pub(super) fn shown(id: i64, ttl: i64) -> Lease {
     Lease {
         id: lease_id(id),
         ttl_ms: number(ttl).saturating_mul(1_000),
@@ -209,7 +213,7 @@ fn shown(id: i64, ttl: i64) -> Lease {
 }
 
 /// The time in whole seconds, rounded up.
-fn seconds(ttl: Duration) -> i64 {
+pub(super) fn seconds(ttl: Duration) -> i64 {
     let whole = ttl.as_secs() + u64::from(ttl.subsec_nanos() > 0);
     i64::try_from(whole).unwrap_or(i64::MAX)
 }

@@ -4,13 +4,14 @@
 //! also waits for a lock that an etcd client holds, and vice versa.
 
 use axum::extract::State;
-use dui_client::{Code, HeldLock, LockList, LockQueue, Problem, Revision};
-use dui_node::service::Wanted;
-use serde::Deserialize;
-use utoipa::IntoParams;
+use dui_client::{Code, HeldLock, Lease, LockList, LockQueue, Problem, Revision};
+use dui_node::service::{Wanted, lock_key};
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
 
-use super::call::{Once, OnceHeader};
-use super::convert::lease;
+use super::call::{Once, OnceHeader, unwritten};
+use super::convert::{lease, number};
+use super::lease;
 use super::queue::{self, LookQuery, SLOTS_MAX, checked, value_of_lock, wait_ms};
 use crate::access::auth::Principal;
 use crate::app::App;
@@ -74,12 +75,7 @@ pub(crate) async fn acquire(
     Body(who): Body,
 ) -> Result<Json<HeldLock>, Refusal> {
     let name = checked(name)?;
-    let slots = query.slots.map_or(Some(1), |slots| slots.parse().ok());
-    let slots = slots.filter(|slots| (1..=SLOTS_MAX).contains(slots));
-    let slots = slots.ok_or_else(|| {
-        let detail = format!("slots must be a number from 1 to {SLOTS_MAX}");
-        Refusal::new(Code::BadParameter, detail)
-    })?;
+    let slots = slots(query.slots)?;
     let wanted = Wanted {
         name: name.as_bytes().into(),
         lease: lease(&query.lease)?,
@@ -88,6 +84,78 @@ pub(crate) async fn acquire(
         wait_ms: wait_ms(query.wait.as_deref())?,
     };
     queue::take(&app, client, name, wanted).await
+}
+
+fn slots(given: Option<String>) -> Result<u32, Refusal> {
+    let slots = given.map_or(Some(1), |slots| slots.parse().ok());
+    let slots = slots.filter(|slots| (1..=SLOTS_MAX).contains(slots));
+    slots.ok_or_else(|| {
+        let detail = format!("slots must be a number from 1 to {SLOTS_MAX}");
+        Refusal::new(Code::BadParameter, detail)
+    })
+}
+
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct EnterQuery {
+    /// The same as for `POST /v1/leases`.
+    #[param(value_type = String, example = "10s")]
+    ttl: Option<String>,
+    /// The same as for `/v1/locks/{name}/acquire`.
+    #[param(value_type = Option<u32>, minimum = 1, maximum = 100)]
+    slots: Option<String>,
+}
+
+/// A new lease, and its lock.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct EnteredLock {
+    /// The client must renew it.
+    lease: Lease,
+    /// Missing unless the lease has the lock.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lock: Option<HeldLock>,
+}
+
+/// Create a lease, and take a lock with it if that is free. Both need one sync of the disks.
+///
+/// If the answer has no `lock`, go on with `POST /v1/locks/{name}/acquire`, or revoke the lease, which
+/// may have a place in the queue. If you get no answer, `POST /v1/leases` with the same
+/// `Dui-Request-Id` returns the lease.
+#[utoipa::path(
+    post, path = "/v1/locks/{name}/enter", operation_id = "enterLock", tag = "consistent",
+    params(("name" = String, Path, description = "The same as for `/v1/locks/{name}/acquire`"), EnterQuery, OnceHeader),
+    request_body(content = inline(Octets), content_type = "application/octet-stream", description = "The same as for `/v1/locks/{name}/acquire`"),
+    responses((status = 200, body = EnteredLock, description = "The lease exists"), Always, AgreedWrites)
+)]
+pub(crate) async fn enter(
+    State(app): State<App>,
+    Segment(name): Segment,
+    Query(query): Query<EnterQuery>,
+    once: Once,
+    Body(who): Body,
+) -> Result<Json<EnteredLock>, Refusal> {
+    let (name, slots) = (checked(name)?, slots(query.slots)?);
+    let ttl = lease::seconds(lease::ttl(query.ttl.as_deref())?);
+    let wanted = Wanted {
+        name: name.as_bytes().into(),
+        value: value_of_lock(slots, &who)?,
+        slots,
+        ..Wanted::default()
+    };
+    let entered = app
+        .service()
+        .enter(wanted, ttl, once.0)
+        .await
+        .map_err(unwritten)?;
+    let lease = lease::shown(entered.lease, entered.ttl);
+    let lock = entered.token.map(|token| HeldLock {
+        key: lock_key(&name, entered.lease),
+        name,
+        token: number(token),
+        lease: lease.id.clone(),
+    });
+    Ok(Json(EnteredLock { lease, lock }))
 }
 
 /// Release a lock, or stop waiting for it.

@@ -4,6 +4,7 @@
 //! Each request is translated to a call of the node's service, and the response is
 //! translated to JSON. So both APIs follow the same rules.
 
+pub(crate) mod batch;
 mod call;
 mod condition;
 pub(crate) mod convert;

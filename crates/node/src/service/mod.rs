@@ -66,7 +66,7 @@ pub use lock::queue::{Place, lock_key};
 pub use lock::rounds::{Standing, Wanted};
 pub use lock::shown::{Looked, Queue, Queues, Shown};
 #[doc(hidden)]
-pub use lock::{queue::is_stray, rounds::Round};
+pub use lock::{entry::Entered, queue::is_stray, rounds::Round};
 pub use reply::{Encoded, Reply};
 pub use rights::accounts::{AccountQuery, Accounts};
 pub use rights::identity::{Granted, Identity, Sender};

@@ -94,6 +94,9 @@ pub enum Method {
     /// Shows how much the caller could write.
     #[doc(hidden)]
     Room = 37,
+    /// Creates a lease together with its place in a queue.
+    #[doc(hidden)]
+    Enter = 38,
 }
 
 /// Which leaders of older releases know a method.
@@ -170,6 +173,7 @@ impl Method {
             Self::Tie => (Rights, Long, Normal),
             Self::Ties => (Rights, Short, Normal),
             Self::Room => (Rights, Short, Normal),
+            Self::Enter => (Rights, Short, Normal),
         }
     }
 }

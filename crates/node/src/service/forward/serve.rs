@@ -23,6 +23,7 @@ use crate::service::entries::Write;
 use crate::service::error::{Error, Limit};
 use crate::service::leases::{AllLeases, LeaseQuery};
 use crate::service::lock::election::{Campaign, LeaderOf};
+use crate::service::lock::entry::Entering;
 use crate::service::lock::holding::CheckedRenewal;
 use crate::service::lock::rounds::Wanted;
 use crate::service::lock::shown::{AllQueues, Looked};
@@ -180,6 +181,7 @@ impl<'a> Request<'a> {
             Method::Tie => self.call::<Tied>(decode(bytes)?),
             Method::Ties => self.call(AllTied),
             Method::Room => self.call(RoomWanted),
+            Method::Enter => self.call::<Entering>(decode(bytes)?),
             Method::Watch => Box::pin(self.watch()),
         })
     }

@@ -10,28 +10,20 @@
 //! with the same keys. So a user of that library and a client of the lock API never hold the same
 //! lock at the same time.
 
-use std::pin::pin;
 use std::time::Duration;
 
 use dui_flow::priority::Priority;
 use dui_kv::{
     Body, Change, Compare, CompareResult, CompareTarget, DeleteRangeRequest, FilterType, Keys,
-    LeaseGrantRequest, Level, Operand, Operation, PutRequest, RangeRequest, Record, RequestOp,
-    Response, Store, TxnRequest, WatchCreateRequest,
+    Level, Operand, Operation, PutRequest, RangeRequest, Record, RequestOp, Response, Store,
+    TxnRequest, WatchCreateRequest,
 };
 use prost::Message;
 use tokio::time::{Instant, timeout};
 
 use super::order::{Order, places};
-use super::withdrawal::{Taken, Waiter};
 use crate::service::access::Service;
-use crate::service::error::{Error, Limit};
-
-/// If a client has no lease, the node creates a lease with this time to live, in seconds. Etcd uses
-/// the same value.
-const TTL_S: i64 = 60;
-/// How often the node renews a lease that it has created for a waiting client.
-const RENEW_EVERY: Duration = Duration::from_secs(20);
+use crate::service::error::Error;
 
 /// A lock has one *slot* for each client that can hold it at the same time. A waiting client
 /// watches one key of a predecessor for each slot. If the lock has more than this many slots, the
@@ -54,6 +46,15 @@ pub struct Place {
     /// The client's lease.
     #[prost(int64, tag = "4")]
     pub lease: i64,
+}
+
+/// What a request knows of the key of its place.
+#[derive(Clone, Copy)]
+pub(super) struct Taken {
+    /// The `mod_revision`. A later campaign changes it, at whichever leader.
+    pub(super) written: i64,
+    /// The leader's term, if this request has created the key.
+    pub(super) created_in: Option<u64>,
 }
 
 /// Whether it is the client's turn.
@@ -110,42 +111,6 @@ impl Service {
 }
 
 impl Place {
-    /// If the queue has no key for `lease` yet, adds the client to the end of the queue. Then waits
-    /// until the client is at the front of the queue. Returns the client's `Place`, and the
-    /// revision at which the client was at the front. The revision is `None` if the client's key
-    /// was deleted during the wait.
-    ///
-    /// If the client stops waiting, its key is [withdrawn](super::withdrawal).
-    /// If the wait fails with an error, the key
-    /// stays, so the client keeps its position when the request is retried.
-    ///
-    /// If `lease` is 0, this function creates a lease for the client. In this case an error also
-    /// deletes the key, because a retry creates a new lease and a new key.
-    pub(crate) async fn reach(
-        service: &Service,
-        name: Vec<u8>,
-        lease: i64,
-        value: &[u8],
-    ) -> Result<(Self, Option<i64>), Error> {
-        service.permit_queue(&service.copy()?, &name, Level::Write)?;
-        let first = |(turn, revision)| (turn == Turn::First).then_some(revision);
-        if lease != 0 {
-            let place = Self::new(name, lease);
-            let (key, taking) = (place.key.clone(), place.take(service, value));
-            let (place, waiter) = Waiter::arrive(service, key, 1, taking).await?;
-            let waited = waiter.wait_to_the_end(&place).await?;
-            return Ok((place, first(waited)));
-        }
-        let id = service.new_lease()?;
-        let mut unused = Unused(service, Some(id));
-        let grant = LeaseGrantRequest { id, ttl: TTL_S };
-        service.write_here(Change::Grant(grant)).await?;
-        let (place, _) = Self::new(name, id).take(service, value).await?;
-        let first = first(renewed(service, id, place.wait(service, 1, Duration::MAX)).await?);
-        unused.1.take_if(|_| first.is_some());
-        Ok((place, first))
-    }
-
     /// Finds this place in its queue, or adds it at the end.
     ///
     /// An existing entry keeps its value, because this request might be a delayed duplicate. The
@@ -170,7 +135,11 @@ impl Place {
     }
 
     /// Writes the client's key, which adds the client to the queue if it is not there yet.
-    async fn take(self, service: &Service, value: &[u8]) -> Result<(Self, Taken), Error> {
+    pub(super) async fn take(
+        self,
+        service: &Service,
+        value: &[u8],
+    ) -> Result<(Self, Taken), Error> {
         let term = service.header(0)?.raft_term;
         let response = service.write_here(Change::Txn(self.taking(value))).await?;
         let written = response.revision;
@@ -244,7 +213,7 @@ impl Place {
     }
 
     /// Finds out whether it is the client's turn. `slots` must be at least 1.
-    fn turn(&self, order: &Order, store: &Store, slots: usize) -> Turn {
+    pub(super) fn turn(&self, order: &Order, store: &Store, slots: usize) -> Turn {
         if self
             .held(store)
             .is_none_or(|own| created(own) != self.revision)
@@ -330,35 +299,6 @@ pub(in crate::service) fn place_taken_by(txn: &TxnRequest) -> Option<Vec<u8>> {
         && txn.compare.iter().any(|it| it.key == put.key)
         && put.key.ends_with(end_of_key(put.lease).as_bytes());
     is_place.then(|| put.key.clone())
-}
-
-/// A guard that revokes a lease which the node has created for a client, unless the client hears
-/// of it.
-struct Unused<'a>(&'a Service, Option<i64>);
-
-impl Drop for Unused<'_> {
-    fn drop(&mut self) {
-        if let Some(id) = self.1 {
-            // Another node may be the leader now. After another error, the lease expires.
-            let service = self.0.as_node();
-            self.0.state().runtime.spawn(async move {
-                while let Err(Error::Limited(Limit::Turn, _)) = service.revoke(id).await {}
-            });
-        }
-    }
-}
-
-/// Waits until the future `waiting` completes, and renews `lease` periodically until then.
-async fn renewed<T>(service: &Service, lease: i64, waiting: impl Future<Output = T>) -> T {
-    let mut waiting = pin!(waiting);
-    loop {
-        if let Ok(waited) = timeout(RENEW_EVERY, waiting.as_mut()).await {
-            return waited;
-        }
-        // Ignore a failed renewal. If there is no leader, `waiting` also fails, and returns
-        // the error.
-        let _ = Box::pin(service.as_node().renew(vec![lease])).await;
-    }
 }
 
 /// Returns the suffix of a client's key in a queue: a slash and the lease id in hexadecimal.
@@ -469,7 +409,7 @@ mod tests {
         let places = (1..=20).map(|lease| {
             apply(
                 store,
-                Change::Grant(LeaseGrantRequest { id: lease, ttl: 9 }),
+                Change::Grant(dui_kv::LeaseGrantRequest { id: lease, ttl: 9 }),
             );
             let mut place = Place::new(b"lock".into(), lease);
             let txn = place.while_held(place.put(b""));

@@ -14,7 +14,7 @@ use dui_flow::priority::Priority;
 use dui_kv::{Change, Compare, CompareTarget, Level, Operand, TxnRequest};
 
 use super::arrivals::Arrival;
-use super::queue::{Place, Turn, equals, operation};
+use super::queue::{Place, Taken, Turn, equals, operation};
 use super::shown::Looked;
 use crate::consistent::Place::Here;
 use crate::service::access::Service;
@@ -36,15 +36,6 @@ struct Withdrawal {
     slots: usize,
     arrival: Arrival,
     taken: Taken,
-}
-
-/// What a request knows of the key of its place.
-#[derive(Clone, Copy)]
-pub(super) struct Taken {
-    /// The `mod_revision`. A later campaign changes it, at whichever leader.
-    pub(super) written: i64,
-    /// The leader's term, if this request has created the key.
-    pub(super) created_in: Option<u64>,
 }
 
 impl<'a> Waiter<'a> {
