@@ -244,6 +244,8 @@ type call struct {
 	follows bool
 	// If set, the answer has no limit of size or time, but may pause only for this long.
 	pauseMax time.Duration
+	// If set, the call can travel in a batch.
+	purpose purpose
 }
 
 func (r call) isRepeatable() bool {
@@ -309,11 +311,11 @@ func onceWith[T any](ctx context.Context, c *Client, token string, request call,
 	}
 	within, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	response, err := c.sendWith(within, token, request, address, timeout)
-	if err != nil {
-		return answer, err
+	exchange := c.exchangePlain
+	if request.isSmall() && c.nodes.unusable == nil {
+		exchange = c.exchangeSmall
 	}
-	body, err := readAll(response, address, timeout)
+	body, err := exchange(within, token, request, address, timeout)
 	if err != nil {
 		return answer, err
 	}
@@ -327,6 +329,15 @@ func onceWith[T any](ctx context.Context, c *Client, token string, request call,
 	return answer, nil
 }
 
+// exchangePlain returns the body of a success.
+func (c *Client) exchangePlain(ctx context.Context, token string, request call, address string, timeout time.Duration) ([]byte, error) {
+	response, err := c.sendWith(ctx, token, request, address, timeout)
+	if err != nil {
+		return nil, err
+	}
+	return readAll(response, address, timeout)
+}
+
 // send returns the response if its status is a success. Otherwise it returns the
 // problem as an error. The caller closes the body.
 func (c *Client) send(ctx context.Context, request call, address string, timeout time.Duration) (*http.Response, error) {
@@ -336,6 +347,15 @@ func (c *Client) send(ctx context.Context, request call, address string, timeout
 }
 
 func (c *Client) sendWith(ctx context.Context, token string, request call, address string, timeout time.Duration) (*http.Response, error) {
+	response, err := c.roundTrip(ctx, token, request, address, timeout)
+	if err != nil || response.StatusCode/100 == 2 {
+		return response, err
+	}
+	return nil, refusal(response, address, timeout)
+}
+
+// roundTrip returns the response, whatever its status is.
+func (c *Client) roundTrip(ctx context.Context, token string, request call, address string, timeout time.Duration) (*http.Response, error) {
 	if c.nodes.unusable != nil {
 		return nil, c.nodes.unusable
 	}
@@ -360,10 +380,7 @@ func (c *Client) sendWith(ctx context.Context, token string, request call, addre
 	if err != nil {
 		return nil, failure(err, address, timeout)
 	}
-	if response.StatusCode/100 == 2 {
-		return response, nil
-	}
-	return nil, refusal(response, address, timeout)
+	return response, nil
 }
 
 // refusal returns the error in a response that is no success.
@@ -372,11 +389,22 @@ func refusal(response *http.Response, address string, timeout time.Duration) err
 	if err != nil {
 		return err
 	}
+	return problemIn(response.StatusCode, body, address)
+}
+
+func problemIn(status int, body []byte, address string) error {
 	problem := new(Problem)
 	if err := json.Unmarshal(body, problem); err != nil || problem.Code == "" {
-		return &Error{Kind: NotUnderstood, Address: address, Why: "status " + strconv.Itoa(response.StatusCode)}
+		return &Error{Kind: NotUnderstood, Address: address, Why: "status " + strconv.Itoa(status)}
 	}
 	return problem
+}
+
+func bodyOrProblem(status int, body []byte, address string) ([]byte, error) {
+	if status/100 == 2 {
+		return body, nil
+	}
+	return nil, problemIn(status, body, address)
 }
 
 func readAll(response *http.Response, address string, timeout time.Duration) ([]byte, error) {
@@ -386,9 +414,13 @@ func readAll(response *http.Response, address string, timeout time.Duration) ([]
 		return nil, failure(err, address, timeout)
 	}
 	if len(body) > answerBytesMax {
-		return nil, &Error{Kind: NotUnderstood, Address: address, Why: fmt.Sprintf("an answer of more than %d bytes", answerBytesMax)}
+		return nil, tooLarge(address)
 	}
 	return body, nil
+}
+
+func tooLarge(address string) error {
+	return &Error{Kind: NotUnderstood, Address: address, Why: fmt.Sprintf("an answer of more than %d bytes", answerBytesMax)}
 }
 
 // failure returns the error for a request that got no answer.

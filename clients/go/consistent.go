@@ -102,7 +102,7 @@ type ConsistentOptions struct {
 }
 
 func (o *ConsistentOptions) call(method, key string) call {
-	request := call{method: method, headers: map[string]string{}}
+	request := call{method: method, headers: map[string]string{}, purpose: toWrite}
 	query := url.Values{}
 	if o != nil {
 		if o.IfRevision > 0 {
@@ -130,7 +130,11 @@ func (o *ConsistentOptions) call(method, key string) call {
 // without an error.
 func (c *Client) GetConsistent(ctx context.Context, key string, options *ReadOptions) (*ConsistentEntry, error) {
 	path := withQuery(keyPath("/v1/consistent", key), options.onto(url.Values{}))
-	return unlessUnknown(readAgreed[ConsistentEntry](ctx, c, path))
+	request := call{method: http.MethodGet, path: path, purpose: toRead}
+	if options != nil && options.Stale {
+		request.purpose = toReadStale
+	}
+	return unlessUnknown(do[ConsistentEntry](ctx, c, request, c.timeout+margin))
 }
 
 // PutConsistent sets the value of a key. It returns when a majority of the managers has
@@ -201,10 +205,13 @@ func readAgreed[T any](ctx context.Context, c *Client, path string) (T, error) {
 func writeOnce[T any](ctx context.Context, c *Client, request call) (T, error) {
 	id := c.ids.take()
 	defer c.ids.giveBack(id)
-	if request.headers == nil {
-		request.headers = map[string]string{}
+	return do[T](ctx, c, request.withID(id), c.timeout+margin)
+}
+
+func (r call) withID(id requestID) call {
+	if r.headers == nil {
+		r.headers = map[string]string{}
 	}
-	request.headers[requestIDHeader] = id.String()
-	request.repeatable = true
-	return do[T](ctx, c, request, c.timeout+margin)
+	r.headers[requestIDHeader], r.repeatable = id.String(), true
+	return r
 }

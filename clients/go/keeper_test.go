@@ -82,7 +82,7 @@ func TestAHolderIsAskedToStopBeforeItLosesItsLock(t *testing.T) {
 func TestALeaseWithASlowGrantIsRenewedAtOnce(t *testing.T) {
 	nodes, _ := startLed(t, "ann")
 	client := clientAt(t, front(t, nodes[0], func(w http.ResponseWriter, r *http.Request, node http.Handler) {
-		if r.URL.Path == "/v1/leases" {
+		if r.URL.Path == "/v1/leases" || r.URL.Path == "/v1/locks/a/enter" {
 			// The request is under way for longer than the time to live.
 			<-time.After(2100 * time.Millisecond)
 		}

@@ -33,8 +33,11 @@ func (l *Lease) UnmarshalJSON(data []byte) error {
 // GrantLease creates a lease. The ttl is its time to live after each renewal: whole
 // seconds, and at least 2 s.
 func (c *Client) GrantLease(ctx context.Context, ttl time.Duration) (Lease, error) {
-	query := url.Values{"ttl": {milliseconds(ttl)}}
-	return writeOnce[Lease](ctx, c, call{method: http.MethodPost, path: withQuery("/v1/leases", query)})
+	return writeOnce[Lease](ctx, c, grantOf(ttl))
+}
+
+func grantOf(ttl time.Duration) call {
+	return call{method: http.MethodPost, path: withQuery("/v1/leases", url.Values{"ttl": {milliseconds(ttl)}})}
 }
 
 // KeepAlive renews a lease. Its time to live begins again.

@@ -6,7 +6,9 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"net/http"
 	"sync"
+	"time"
 )
 
 // ErrClosed is the cause of the error of a call that Close has ended, or that began after
@@ -21,13 +23,15 @@ type lifetime struct {
 	// Each tied lease has one of the first, and each attempt at a tie has one of the second.
 	ties, tying    turns
 	stopHandshakes context.CancelFunc
+	batches        batches
+	lean           leanPool
 
 	// It also guards the keepers and their leases.
 	mutex    sync.Mutex
 	isClosed bool
 	calls    map[context.Context]context.CancelFunc
 	keepers  map[credentials]*keeper
-	// The number of revocations in progress. revoked announces that it has fallen.
+	// The number of revocations in progress, and of requests that may need one. revoked announces that it has fallen.
 	revoking int
 	revoked  *sync.Cond
 }
@@ -40,6 +44,8 @@ func (c *Client) connect(config *tls.Config) {
 		takes: make(turns, turnsMax), revocations: make(turns, turnsMax),
 		ties: make(turns, tiesMax), tying: make(turns, tyingMax),
 		stopHandshakes: stop, calls: map[context.Context]context.CancelFunc{}, keepers: map[credentials]*keeper{},
+		batches: batches{lanes: map[laneKey]*lane{}, refused: map[string]time.Time{}},
+		lean:    leanPool{transport: c.http.Transport.(*http.Transport), idle: map[string][]*leanConn{}},
 	}
 	c.life.revoked = sync.NewCond(&c.life.mutex)
 }
@@ -72,6 +78,7 @@ func (c *Client) Close() error {
 		life.revoked.Wait()
 	}
 	life.stopHandshakes()
+	life.lean.sweep(true)
 	c.http.CloseIdleConnections()
 	c.renewing.CloseIdleConnections()
 	for _, it := range begun {

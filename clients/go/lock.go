@@ -166,7 +166,7 @@ func (c *Client) TryLock(ctx context.Context, name string, options *LockOptions)
 
 func (c *Client) lock(ctx context.Context, name string, options *LockOptions, isTry bool) (*Lock, error) {
 	w := c.newWaiter("lock", name, "/v1/locks/"+escape(name)+"/acquire", nil, options)
-	w.isTry = isTry
+	w.entrance, w.isTry = "/v1/locks/"+escape(name)+"/enter", isTry
 	if options != nil {
 		w.value = []byte(options.Who)
 		if options.Slots > 1 {

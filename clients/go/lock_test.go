@@ -15,7 +15,7 @@ import (
 // oldNode is a node of a release that renews one lease for each request, and watches none.
 func oldNode(serve http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasPrefix(r.URL.Path, "/v1/leases:") {
+		if strings.HasPrefix(r.URL.Path, "/v1/leases:") || strings.HasSuffix(r.URL.Path, "/enter") {
 			refuse(w, 404, CodeUnknownPath)
 		} else {
 			serve(w, r)

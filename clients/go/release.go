@@ -103,12 +103,17 @@ func (l *kept) beginRelease(isLost bool) *revocation {
 	return begun
 }
 
-// revoke repeats the request after errors that may pass, within this limit.
 func (c *Client) revoke(lease string, limit time.Duration) error {
+	_, err := insist[struct{}](c, call{method: http.MethodDelete, path: "/v1/leases/" + escape(lease)}, limit)
+	return err
+}
+
+// insist repeats a request of a release after errors that may pass, within this limit.
+func insist[T any](c *Client, request call, limit time.Duration) (answer T, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	if !c.life.revocations.take(ctx) {
-		return failure(ctx.Err(), c.Address(), limit)
+		return answer, failure(ctx.Err(), c.Address(), limit)
 	}
 	defer c.life.revocations.giveBack()
 	count := len(c.nodes.bases)
@@ -117,22 +122,21 @@ func (c *Client) revoke(lease string, limit time.Duration) error {
 			limit = releaseAttemptMax
 		}
 	}
-	request := call{method: http.MethodDelete, path: "/v1/leases/" + escape(lease)}
 	var worst error
 	isUnknown := false
 	for failures := 1; ; failures++ {
 		address := c.Address()
-		_, err := once[struct{}](ctx, c, request, address, limit)
+		answer, err = once[T](ctx, c, request, address, limit)
 		if err == nil || isUnknown && CodeOf(err) == CodeUnknownLease {
-			return nil
+			return answer, nil
 		}
 		if !MayPass(err) && (count == 1 || !worthAnother(err, true)) {
-			return err
+			return answer, err
 		}
 		worst, isUnknown = best(err, worst), isUnknown || mayBeDone(err)
 		c.nodes.turnFrom(address)
 		if ctx.Err() != nil || failures%count == 0 && sleep(ctx, shortWait(failures/count)) != nil {
-			return worst
+			return answer, worst
 		}
 		// Close waits for this goroutine, and a hook may call Close.
 		go c.log.debug(err, "trying a release again")

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"os"
 	"strings"
-	"time"
 )
 
 // WithTLSConfig returns a client with this configuration for nodes at https://
@@ -122,7 +121,7 @@ func newHTTP(open context.Context, config *tls.Config) *http.Client {
 		DialContext:         dialer.DialContext,
 		DialTLSContext:      (&handshakes{open: open, config: config}).dial,
 		MaxIdleConnsPerHost: 256,
-		IdleConnTimeout:     20 * time.Second,
+		IdleConnTimeout:     idleMax,
 		TLSClientConfig:     config,
 		// Do not use the proxy of the environment, because it may not reach the nodes.
 		Proxy: nil,
@@ -139,6 +138,7 @@ func explainTLS(err error) string {
 	var name x509.HostnameError
 	var invalid x509.CertificateInvalidError
 	var remote *net.OpError
+	var record tls.RecordHeaderError
 	switch {
 	case errors.As(err, &unknown):
 		return "this client does not know the authority that has signed the node's certificate: give the file with it (WithCAFile)"
@@ -146,7 +146,8 @@ func explainTLS(err error) string {
 		return name.Error() + ": use a name that the certificate has, or make one for this name"
 	case errors.As(err, &invalid):
 		return "the node's certificate cannot be used (" + invalid.Error() + ")"
-	case strings.Contains(err.Error(), "HTTP response to HTTPS client"):
+	case strings.Contains(err.Error(), "HTTP response to HTTPS client"),
+		errors.As(err, &record) && string(record.RecordHeader[:]) == "HTTP/":
 		return "this port has no TLS: use http://"
 	case errors.As(err, &remote) && remote.Op == "remote error":
 		return "the node refuses the client's certificate (" + remote.Err.Error() +

@@ -141,6 +141,7 @@ func (c *Client) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
 	}
 	request := call{
 		method: http.MethodPost, path: "/v1/consistent:txn", contentType: "application/json", body: body,
+		purpose: toWrite,
 	}
 	return writeOnce[TxnResult](ctx, c, request)
 }

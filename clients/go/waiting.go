@@ -29,9 +29,11 @@ type waiter struct {
 	// What people call the lock, such as `lock "a"`.
 	title string
 	path  string
-	query url.Values
-	value []byte
-	ttl   time.Duration
+	// If set, the first lease comes from this path; see enter.
+	entrance string
+	query    url.Values
+	value    []byte
+	ttl      time.Duration
 	// Whether it takes the lock only if it is free.
 	isTry bool
 	// Whether it ties its leases.
@@ -62,7 +64,7 @@ func (w *waiter) take(ctx context.Context) (*Lock, error) {
 	ctx, cancel := c.life.bind(ctx)
 	defer cancel()
 	for isFirst := true; ; isFirst = false {
-		lease, err := w.grant(ctx, isFirst && !w.outlasts)
+		lease, held, err := w.grant(ctx, isFirst && !w.outlasts)
 		if err != nil {
 			return nil, err
 		}
@@ -70,7 +72,7 @@ func (w *waiter) take(ctx context.Context) (*Lock, error) {
 			// A dead waiter would block the queue, too.
 			lease.tie(ctx, w.title)
 		}
-		lock, err := w.queue(ctx, lease)
+		lock, err := w.queue(ctx, lease, held)
 		if err == nil {
 			return lock, nil
 		}
@@ -104,28 +106,37 @@ func awaitAbandoned(ctx context.Context, begun *revocation) {
 	}
 }
 
-// grant returns a lease for the wait. The first grant fails if no node answers, so that a wrong
-// address shows at once.
-func (w *waiter) grant(ctx context.Context, isFirst bool) (*kept, error) {
+// grant returns a lease for the wait, and its lock if it has that already. The first grant fails if
+// no node answers, so that a wrong address shows at once.
+func (w *waiter) grant(ctx context.Context, isFirst bool) (lease *kept, held *heldLock, err error) {
 	for failures := 1; ; failures++ {
-		lease, err := w.client.grantKept(ctx, w.ttl)
+		// A tie must come before the place.
+		if isFirst && w.entrance != "" && !w.ties {
+			lease, held, err = w.enter(ctx)
+		} else {
+			lease, err = w.client.grantKept(ctx, w.ttl)
+		}
 		if err == nil {
-			return lease, nil
+			return lease, held, nil
 		}
 		if ctx.Err() == nil && (w.isTry || !MayPass(err) || isFirst && !isBusy(err)) {
-			return nil, err
+			return nil, nil, err
 		}
 		if !w.pause(ctx, failures, err) {
-			return nil, w.client.interruption(ctx)
+			return nil, nil, w.client.interruption(ctx)
 		}
 	}
 }
 
-// queue asks for the lock until this lease has it.
-func (w *waiter) queue(ctx context.Context, lease *kept) (*Lock, error) {
+// queue asks for the lock until this lease has it. held is what came with the lease.
+func (w *waiter) queue(ctx context.Context, lease *kept, held *heldLock) (*Lock, error) {
 	failures := 0
-	for isFirst := true; ; isFirst = false {
-		held, err := w.ask(ctx, lease, isFirst)
+	for isFirst := true; ; isFirst, held = false, nil {
+		var err error
+		if held == nil {
+			held = new(heldLock)
+			*held, err = w.ask(ctx, lease, isFirst)
+		}
 		if w.hasHeld = w.hasHeld || err == nil; w.hasHeld && CodeOf(err) == CodeJobSkipped {
 			// The run within the cooldown was this client's own.
 			detail := fmt.Sprintf("the lock of %s was lost before its work began", w.title)

@@ -9,10 +9,11 @@ class Impostor:
     """`answer` is a function that writes to the connection. Without it, the answer is `body`.
 
     `body` can also be a function of the method and the path. `respond` replaces all of these: it
-    gets the method, the path and the body of a request, and returns a status and JSON.
+    gets the method, the path and the body of a request, and returns a status and JSON. `forward`
+    also gets the headers, and returns a status and bytes.
     """
 
-    def __init__(self, status=200, body=b"", answer=None, respond=None):
+    def __init__(self, status=200, body=b"", answer=None, respond=None, forward=None):
         self.requests = []
         impostor = self
 
@@ -22,9 +23,13 @@ class Impostor:
                 request = self.command, self.path, self.rfile.read(length)
                 impostor.requests.append((*request, self.headers))
                 told, document = respond(*request) if respond else (status, None)
+                if forward:
+                    told, document = forward(*request, self.headers)
                 self.send_response(told)
                 self.end_headers()
-                if respond:
+                if forward:
+                    self.wfile.write(document)
+                elif respond:
                     self.wfile.write(json.dumps(document).encode())
                 elif answer:
                     answer(self.wfile)
@@ -61,5 +66,7 @@ def as_node(method, path, _body, ttl_s=2):
     """The answers of a node on which each lock is free, as a result of `respond`."""
     if path == "/v1/leases:watch":
         return problem(503, "no_leader")
+    if "/enter?" in path:
+        return problem(404, "unknown_path")
     lease = {"id": "1", "ttl_ms": 1_000 * ttl_s}
     return 200, {**lease, "failed": [], "name": "a", "key": "a/1", "token": 7, "lease": "1"}

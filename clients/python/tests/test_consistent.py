@@ -1,7 +1,14 @@
 """Tests of consistent entries on real nodes."""
 
+import asyncio
+import http.client
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+
 import pytest
 from cluster import eventually
+from impostor import Impostor
 
 import dui
 
@@ -78,3 +85,75 @@ def test_a_watch_leaves_a_node_that_has_lost_its_majority(start_led, connect):
     for node in majority:
         node.pause()
     assert isinstance(next(follow).event, dui.Compacted), "the other node has another history"
+
+
+def relay(node, method, path, body, headers):
+    with closing(http.client.HTTPConnection(node.client)) as connection:
+        connection.request(method, path, body, {it: headers[it] for it in headers if it.lower() != "host"})
+        answer = connection.getresponse()
+        return answer.status, answer.read()
+
+
+@pytest.mark.parametrize("mishap", [None, "older", "cut"])
+@pytest.mark.parametrize("kind", ["Client", "AsyncClient"])
+def test_calls_travel_together_and_each_is_done_once(start_led, kind, mishap):
+    (node,), direct = start_led("ann")
+    batched = threading.Event()
+
+    def forward(method, path, body, headers):
+        if not path.endswith(":batch"):
+            # So the others must be batched, however the calls are scheduled.
+            batched.wait(60)
+            return relay(node, method, path, body, headers)
+        is_first = not batched.is_set()
+        batched.set()
+        status, answer = relay(node, method, path + "-of-the-future" * (mishap == "older"), body, headers)
+        return status, answer[:-5] if mishap == "cut" and is_first else answer
+
+    def put(client, number):
+        lease = "00000000000000aa" if number % 7 == 6 else None
+        return client.put_consistent(f"key/{number}", b"\xff\n%d" % number, if_absent=True, lease=lease)
+
+    async def as_tasks(addresses):
+        async with dui.AsyncClient(*addresses, timeout=60) as client:
+            return await asyncio.gather(*(put(client, it) for it in range(40)), return_exceptions=True)
+
+    with Impostor(forward=forward) as front:
+        # With two addresses, the client repeats a call.
+        addresses = [front.address] * 2
+        if kind == "Client":
+            with dui.Client(*addresses, timeout=60) as client, ThreadPoolExecutor(40) as threads:
+                ends = [it.exception() or it.result() for it in [threads.submit(put, client, it) for it in range(40)]]
+        else:
+            ends = asyncio.run(as_tasks(addresses))
+    assert batched.is_set()
+    for number, end in enumerate(ends):
+        entry = direct.get_consistent(f"key/{number}")
+        if number % 7 == 6:
+            assert (end.code, entry) == ("unknown_lease", None)
+        else:
+            assert (entry.revision, entry.version, entry.value) == (end.revision, 1, b"\xff\n%d" % number)
+
+
+def test_a_lock_whose_first_answer_is_not_heard_is_given_up(start_led):
+    (node,), direct = start_led("ann")
+    taken, is_over = threading.Event(), threading.Event()
+
+    def forward(method, path, body, headers):
+        answer = relay(node, method, path, body, headers)
+        if "/enter?" in path:
+            taken.set()
+            is_over.wait(60)
+        return answer
+
+    async def cancelled(address):
+        async with dui.AsyncClient(address, timeout=60) as client:
+            locking = asyncio.ensure_future(client.lock("a", ttl=3_600))
+            await asyncio.to_thread(taken.wait, 60)
+            locking.cancel()
+            await asyncio.gather(locking, return_exceptions=True)
+
+    with Impostor(forward=forward) as front:
+        asyncio.run(cancelled(front.address))
+        is_over.set()
+    assert (taken.is_set(), direct.locks(), direct.leases()) == (True, [], [])

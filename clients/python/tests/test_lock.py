@@ -378,7 +378,7 @@ def test_a_wait_ends_after_its_deadline_although_its_node_is_silent(connect):
     is_over = threading.Event()
 
     def silent(method, path, body):
-        if not path.startswith("/v1/leases?"):
+        if not path.startswith("/v1/leases?") and "/enter?" not in path:
             is_over.wait()
         return as_node(method, path, body)
 

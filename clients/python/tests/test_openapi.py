@@ -31,8 +31,8 @@ LEFT_OUT = {
     "releaseLock": "each lock has a lease of its own, which `release` revokes",
     "resignFromElection": "each candidate has a lease of its own, which `resign` revokes",
 }
-# A client calls these by itself, for the locks and leases that it keeps.
-OWN_CALLS = {"renewLeases", "watchLeases", "tieLease"}
+# A client calls these by itself, for the locks and leases that it keeps, and for calls that wait.
+OWN_CALLS = {"renewLeases", "watchLeases", "tieLease", "enterLock", "runConsistentBatch"}
 # The command needs these, so the Rust client has hidden methods for them.
 HIDDEN = {("Rust", "getLock"), ("Rust", "listTiedLeases"), ("Rust", "getRoom")}
 # A method has the name of its operation, with or without `get` or `list`, except for these.

@@ -17,11 +17,12 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::{Body, Incoming};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue};
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::{Method, Response, StatusCode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use crate::address::base_url;
+pub(crate) use crate::call::Call;
 use crate::clock;
 use crate::connect::{Http, Names, Payload, Reach, Stream};
 use crate::error::{Error, not_understood, of_consul};
@@ -57,7 +58,7 @@ const SHORT_ROUND_MAX: Duration = Duration::from_millis(5_500);
 
 /// The maximum size of a response, in bytes. It is enough for 1,024 events of 8 KiB, even if JSON
 /// has to escape every byte.
-const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
+pub(crate) const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// A client of one node, or of several nodes that can replace one another. A clone
 /// is cheap, and shares the connections.
@@ -471,8 +472,10 @@ impl Client {
             }
             let address = self.nodes.current().to_owned();
             let answer = async {
-                let response = self.send(&call, &address).await?;
-                body(response, &address).await
+                match call.purpose() {
+                    Some(purpose) => self.exchange_small(&call, purpose, &address, timeout).await,
+                    None => body(self.send(&call, &address).await?, &address).await,
+                }
             };
             let answer = match within(timeout, &address, answer).await {
                 Ok(body) => parse(body, &address),
@@ -529,85 +532,39 @@ impl Client {
         call: &Call,
         address: &str,
     ) -> Result<Response<Incoming>, Error> {
-        let mut request = call.request(payload, address)?;
-        if let Some(token) = call.token.clone().or_else(|| self.token.header()) {
-            request.headers_mut().insert(AUTHORIZATION, token);
-        }
-        let response = self.http.request(request).await;
-        let response = response.map_err(|error| no_answer(address, &error, !error.is_connect()))?;
+        let response = self.round_trip(payload, call, address).await?;
         if response.status().is_success() {
             return Ok(response);
         }
         let status = response.status();
-        // Consul's routes refuse a token with 403.
-        if matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
-            self.token.reload().await;
-        }
+        self.note_refusal(status).await;
         let body = body(response, address).await?;
         Err(match &*call.path {
             "/v1/txn" => of_consul(address, status.as_u16(), &body),
             _ => refused(address, status, &body),
         })
     }
-}
 
-/// A request that can be sent to any node.
-#[derive(Clone, Debug)]
-pub(crate) struct Call {
-    method: Method,
-    path: String,
-    headers: Vec<(HeaderName, String)>,
-    body: Bytes,
-    /// Whether the request is idempotent, so that the client can safely repeat it.
-    repeatable: bool,
-    /// If set, this is sent instead of the client's present token.
-    token: Option<HeaderValue>,
-}
-
-impl Call {
-    pub(crate) fn new(method: Method, path: impl Into<String>) -> Self {
-        Self {
-            // RFC 9110, section 9.2.2, defines which HTTP methods are idempotent.
-            repeatable: method.is_idempotent(),
-            method,
-            path: path.into(),
-            headers: Vec::new(),
-            body: Bytes::new(),
-            token: None,
+    /// Returns the response, whatever its status is.
+    pub(crate) async fn round_trip(
+        &self,
+        payload: Payload,
+        call: &Call,
+        address: &str,
+    ) -> Result<Response<Incoming>, Error> {
+        let mut request = call.request(payload, address)?;
+        if let Some(token) = call.token.clone().or_else(|| self.token.header()) {
+            request.headers_mut().insert(AUTHORIZATION, token);
         }
+        let response = self.http.request(request).await;
+        response.map_err(|error| no_answer(address, &error, !error.is_connect()))
     }
 
-    pub(crate) fn get(path: impl Into<String>) -> Self {
-        Self::new(Method::GET, path)
-    }
-
-    pub(crate) fn with(mut self, name: HeaderName, value: impl Into<String>) -> Self {
-        self.headers.push((name, value.into()));
-        self
-    }
-
-    pub(crate) fn body(mut self, body: impl Into<Bytes>) -> Self {
-        self.body = body.into();
-        self
-    }
-
-    pub(crate) fn repeatable(mut self) -> Self {
-        self.repeatable = true;
-        self
-    }
-
-    fn request(&self, payload: Payload, address: &str) -> Result<Request<Payload>, Error> {
-        let mut request = Request::builder()
-            .method(self.method.clone())
-            .uri(format!("{address}{}", self.path));
-        for (name, value) in &self.headers {
-            request = request.header(name, value);
+    pub(crate) async fn note_refusal(&self, status: StatusCode) {
+        // Consul's routes refuse a token with 403.
+        if matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
+            self.token.reload().await;
         }
-        let request = request.body(payload);
-        request.map_err(|why| Error::BadAddress {
-            given: why.to_string(),
-            why: "a part of the request cannot be sent",
-        })
     }
 }
 
@@ -625,23 +582,24 @@ pub(crate) async fn within<T>(
 }
 
 pub(crate) async fn body(response: Response<Incoming>, address: &str) -> Result<Bytes, Error> {
-    let too_long = || {
-        let why = format!("an answer of more than {ANSWER_BYTES_MAX} bytes");
-        not_understood(address, why)
-    };
     if response.body().size_hint().lower() > ANSWER_BYTES_MAX as u64 {
-        return Err(too_long());
+        return Err(too_long(address));
     }
     let limited = Limited::new(response.into_body(), ANSWER_BYTES_MAX);
     let collected = limited.collect().await;
     let collected = collected.map_err(|why| match why.is::<LengthLimitError>() {
-        true => too_long(),
+        true => too_long(address),
         false => Error::Broken {
             address: address.into(),
             why: why.to_string(),
         },
     })?;
     Ok(collected.to_bytes())
+}
+
+pub(crate) fn too_long(address: &str) -> Error {
+    let why = format!("an answer of more than {ANSWER_BYTES_MAX} bytes");
+    not_understood(address, why)
 }
 
 /// Builds the error for a request that got no response. `sent` is true if the node may

@@ -8,6 +8,7 @@ use hyper::header::{CONTENT_TYPE, IF_MATCH, IF_NONE_MATCH};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::call::Purpose;
 use crate::client::{Call, Client, MARGIN};
 use crate::consistent_entry::{
     ConsistentEntry, ConsistentList, ConsistentWritten, Revision, VersionList,
@@ -110,7 +111,7 @@ impl ConsistentOptions {
                 self.guard.as_ref().map(|(_, token)| token.as_str()),
             ),
         ];
-        let mut call = Call::new(method, query(&path_of(key), &parameters));
+        let mut call = Call::new(method, query(&path_of(key), &parameters)).batched(Purpose::Write);
         if let Some(revision) = self.if_revision {
             call = call.with(IF_MATCH, format!("\"{revision}\""));
         }
@@ -136,7 +137,12 @@ impl Client {
             ("stale", options.stale.then_some("true")),
             ("rev", revision.as_deref()),
         ];
-        let call = Call::get(query(&path_of(key), &parameters));
+        let purpose = if options.stale {
+            Purpose::StaleRead
+        } else {
+            Purpose::Read
+        };
+        let call = Call::get(query(&path_of(key), &parameters)).batched(purpose);
         unless_unknown(self.json(call, self.consistent_timeout()).await)
     }
 
@@ -225,7 +231,7 @@ impl Client {
         let call = Call::new(Method::POST, "/v1/consistent:txn")
             .with(CONTENT_TYPE, "application/json")
             .body(body);
-        self.write_once(call).await
+        self.write_once(call.batched(Purpose::Write)).await
     }
 
     /// Executes a transaction in the form of etcd's JSON gateway, which can express more than

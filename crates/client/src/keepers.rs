@@ -9,6 +9,7 @@ use std::time::Duration;
 use tokio::runtime::{Handle, Id};
 use tokio::sync::{Semaphore, mpsc, watch};
 
+use crate::batch_queue::Batches;
 use crate::schedule::Certainty;
 
 /// How many locks are taken, or released, at a time. Thousands at once would each open a
@@ -28,6 +29,7 @@ pub(crate) struct Keepers {
     pub(crate) releases: Semaphore,
     pub(crate) ties: Semaphore,
     pub(crate) tying: Semaphore,
+    pub(crate) batches: Batches,
 }
 
 impl Default for Keepers {
@@ -38,6 +40,7 @@ impl Default for Keepers {
             releases: Semaphore::new(AT_ONCE),
             ties: Semaphore::new(TIES_MAX),
             tying: Semaphore::new(TYING_MAX),
+            batches: Batches::default(),
         }
     }
 }
@@ -48,8 +51,16 @@ pub(crate) struct Keeper {
     pub(crate) runtime: Handle,
     /// When the last attempts at a revocation must end, once the runtime stops.
     pub(crate) deadline: OnceLock<Duration>,
-    unrevoked: Mutex<BTreeSet<String>>,
+    unrevoked: Mutex<BTreeSet<Target>>,
     commands: mpsc::UnboundedSender<Command>,
+}
+
+/// The lease to revoke.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Target {
+    Lease(String),
+    /// The one that the request with this id may have created.
+    OfRequest(String),
 }
 
 #[derive(Debug)]
@@ -97,7 +108,7 @@ impl Keeper {
     }
 
     /// The leases whose revocation has begun, and has not ended.
-    pub(crate) fn unrevoked(&self) -> MutexGuard<'_, BTreeSet<String>> {
+    pub(crate) fn unrevoked(&self) -> MutexGuard<'_, BTreeSet<Target>> {
         self.unrevoked
             .lock()
             .unwrap_or_else(PoisonError::into_inner)

@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use crate::client::Client;
 use crate::clock;
 use crate::error::Error;
-use crate::keepers::{Command, Keeper};
+use crate::keepers::{Command, Keeper, Target};
 use crate::lease::Lease;
 use crate::problem::Code;
 use crate::release;
@@ -61,8 +61,21 @@ impl Client {
         is_work: bool,
     ) -> Result<KeptLease, Error> {
         let _turn = self.keepers.takes.acquire().await;
-        let mut sent = clock::now();
-        let Lease { id, ttl_ms } = self.grant_lease(ttl).await?;
+        let sent = clock::now();
+        let lease = self.grant_lease(ttl).await?;
+        let mut kept = self.keep(lease, sent).await?;
+        if self.ties.unwrap_or(is_work) {
+            kept.tie = Some(Tie::begin(self, &kept.id).await).into();
+        }
+        Ok(kept)
+    }
+
+    /// Renews a lease from now on. The client has asked for it at the time `sent`.
+    pub(crate) async fn keep(
+        &self,
+        Lease { id, ttl_ms }: Lease,
+        mut sent: Duration,
+    ) -> Result<KeptLease, Error> {
         let (ttl, granted) = (Duration::from_millis(ttl_ms), clock::now());
         if granted > sent + ttl / RENEWALS {
             // After a slow grant, the lease could count as lost before its first renewal.
@@ -76,7 +89,7 @@ impl Client {
         let (sender, certainty) = watch::channel(Certainty { until, is_gone });
         let keeper = self.keeper();
         keeper.send(Command::Keep(id.clone(), ttl, sender));
-        let mut kept = KeptLease {
+        Ok(KeptLease {
             id,
             ttl,
             certainty,
@@ -84,11 +97,7 @@ impl Client {
             client: self.clone(),
             keeper,
             tie: Mutex::default(),
-        };
-        if self.ties.unwrap_or(is_work) {
-            kept.tie = Some(Tie::begin(self, &kept.id).await).into();
-        }
-        Ok(kept)
+        })
     }
 }
 
@@ -210,7 +219,12 @@ impl KeptLease {
         self.tie().take();
         self.keeper.send(Command::Forget(self.id.clone()));
         let (client, keeper) = (self.client.clone(), self.keeper.clone());
-        Some(release::start(client, keeper, self.id.clone(), certain))
+        Some(release::start(
+            client,
+            keeper,
+            Target::Lease(self.id.clone()),
+            certain,
+        ))
     }
 
     fn tie(&self) -> MutexGuard<'_, Option<Tie>> {

@@ -21,7 +21,10 @@
 
 mod access;
 mod address;
+mod batch_queue;
+mod batching;
 mod binary;
+mod call;
 mod client;
 mod clock;
 mod connect;
@@ -31,6 +34,7 @@ mod consistent_follow;
 mod discovery;
 mod doctor;
 mod endpoint;
+mod entering;
 mod entry;
 mod environment;
 mod error;

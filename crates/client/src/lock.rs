@@ -284,9 +284,11 @@ impl Client {
         stop: impl Future<Output = S>,
     ) -> Result<Result<Lock, S>, Error> {
         let slots = (options.slots != 1).then(|| options.slots.to_string());
-        let path = format!("/v1/locks/{}/acquire", percent_encode(name));
-        let path = query(&path, &[("slots", slots.as_deref())]);
-        self.take(&path, &options.who, options, stop).await
+        let (slots, name) = ([("slots", slots.as_deref())], percent_encode(name));
+        let path = query(&format!("/v1/locks/{name}/acquire"), &slots);
+        let entrance = query(&format!("/v1/locks/{name}/enter"), &slots);
+        self.take((&path, Some(&entrance)), &options.who, options, stop)
+            .await
     }
 
     /// Takes the lock if it is free. Returns `None` if another client holds the lock.
@@ -329,7 +331,9 @@ impl Client {
         stop: impl Future<Output = S>,
     ) -> Result<Result<Leadership, S>, Error> {
         let path = format!("/v1/elections/{}/campaign", percent_encode(name));
-        let lock = self.take(&path, &value.into(), options, stop).await?;
+        let lock = self
+            .take((&path, None), &value.into(), options, stop)
+            .await?;
         Ok(lock.map(Leadership))
     }
 
@@ -372,13 +376,14 @@ impl Client {
 
     pub(crate) async fn take<S>(
         &self,
-        path: &str,
+        (path, entrance): (&str, Option<&str>),
         value: &[u8],
         options: &LockOptions,
         stop: impl Future<Output = S>,
     ) -> Result<Result<Lock, S>, Error> {
         let request = waiter::Request {
             path,
+            entrance,
             value,
             ttl: options.ttl,
             wait: options.wait,

@@ -9,6 +9,7 @@ use std::time::Duration;
 use std::{mem, thread};
 
 use hyper::Method;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use tokio::runtime::Builder;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{sleep, timeout};
@@ -16,8 +17,8 @@ use tokio::time::{sleep, timeout};
 use crate::client::{Call, Client};
 use crate::clock;
 use crate::error::Error;
-use crate::keepers::{AT_ONCE, Keeper};
-use crate::lease::path_of;
+use crate::keepers::{AT_ONCE, Keeper, Target};
+use crate::lease::{Lease, path_of};
 use crate::problem::Code;
 use crate::request_id::REQUEST_ID;
 use crate::retry;
@@ -31,7 +32,7 @@ const ATTEMPT_MAX: Duration = Duration::from_secs(3);
 pub(crate) fn start(
     client: Client,
     keeper: Arc<Keeper>,
-    id: String,
+    id: Target,
     certain: Duration,
 ) -> JoinHandle<Result<(), Error>> {
     keeper.unrevoked().insert(id.clone());
@@ -43,10 +44,8 @@ pub(crate) fn start(
         let _turn = client.keepers.releases.acquire().await;
         let revoked = revoke(client, id, until.saturating_sub(clock::now())).await;
         keeper.unrevoked().remove(id);
-        if let Some(error) = revoked
-            .as_ref()
-            .err()
-            .filter(|it| !it.is(Code::UnknownLease))
+        if let (Target::Lease(id), Err(error)) = (id, &revoked)
+            && !error.is(Code::UnknownLease)
         {
             tracing::warn!(event = "release_failed", lease = id, %error);
         }
@@ -54,10 +53,28 @@ pub(crate) fn start(
     })
 }
 
-async fn revoke(client: &Client, id: &str, time: Duration) -> Result<(), Error> {
+async fn revoke(client: &Client, target: &Target, time: Duration) -> Result<(), Error> {
+    let until = clock::now() + time;
+    let path = match target {
+        Target::Lease(id) => path_of(id),
+        Target::OfRequest(id) => {
+            let grant = Call::new(Method::POST, "/v1/leases?ttl=2s").with(REQUEST_ID, id);
+            path_of(&insist::<Lease>(client, grant.repeatable(), time).await?.id)
+        }
+    };
     // With one id, a later attempt gets the result of an earlier one.
     let request = client.request_ids.take();
-    let call = Call::new(Method::DELETE, path_of(id)).with(REQUEST_ID, request.to_string());
+    let call = Call::new(Method::DELETE, path).with(REQUEST_ID, request.to_string());
+    let time = until.saturating_sub(clock::now());
+    insist::<IgnoredAny>(client, call, time).await.map(drop)
+}
+
+/// Repeats a request after errors that may pass.
+async fn insist<T: DeserializeOwned>(
+    client: &Client,
+    call: Call,
+    time: Duration,
+) -> Result<T, Error> {
     let attempt_max = match client.nodes.count() {
         1 => time,
         _ => ATTEMPT_MAX.min(time / 2),
@@ -66,20 +83,20 @@ async fn revoke(client: &Client, id: &str, time: Duration) -> Result<(), Error> 
     let attempts = async {
         let mut failures = 0;
         loop {
-            match client.bytes(call.clone(), attempt_max).await {
+            match client.json(call.clone(), attempt_max).await {
                 Err(error) if error.may_pass() => last = Some(error),
-                revoked => return revoked.map(drop),
+                answer => return answer,
             }
             failures += 1;
             sleep(retry::wait(failures.min(4))).await;
         }
     };
-    let revoked = timeout(time, attempts).await;
-    revoked.unwrap_or_else(|_| Err(last.unwrap_or_else(|| client.silent_for(time))))
+    let answer = timeout(time, attempts).await;
+    answer.unwrap_or_else(|_| Err(last.unwrap_or_else(|| client.silent_for(time))))
 }
 
 /// Makes the last attempts if it is dropped before its lease is revoked.
-struct Pending(Client, Arc<Keeper>, String);
+struct Pending(Client, Arc<Keeper>, Target);
 
 impl Drop for Pending {
     fn drop(&mut self) {
@@ -107,7 +124,7 @@ impl Drop for Pending {
     }
 }
 
-async fn revoke_all(client: Client, leases: BTreeSet<String>) {
+async fn revoke_all(client: Client, leases: BTreeSet<Target>) {
     let mut revoking = JoinSet::new();
     for id in leases {
         if revoking.len() == AT_ONCE {

@@ -38,7 +38,21 @@ pub(crate) struct RequestIds(Mutex<Vec<RequestId>>);
 #[derive(Debug)]
 pub(crate) struct OpenRequest<'a> {
     id: RequestId,
+    /// Whether the series is given back.
+    is_free: bool,
     ids: &'a RequestIds,
+}
+
+impl OpenRequest<'_> {
+    /// Gives the series back only after [`Self::settle`], because the id may be needed again.
+    pub(crate) fn reserved(mut self) -> Self {
+        self.is_free = false;
+        self
+    }
+
+    pub(crate) fn settle(mut self) {
+        self.is_free = true;
+    }
 }
 
 impl fmt::Display for OpenRequest<'_> {
@@ -49,7 +63,9 @@ impl fmt::Display for OpenRequest<'_> {
 
 impl Drop for OpenRequest<'_> {
     fn drop(&mut self) {
-        self.ids.free().push(self.id);
+        if self.is_free {
+            self.ids.free().push(self.id);
+        }
     }
 }
 
@@ -67,7 +83,11 @@ impl RequestIds {
                 number: 1,
             },
         };
-        OpenRequest { id, ids: self }
+        OpenRequest {
+            id,
+            is_free: true,
+            ids: self,
+        }
     }
 
     fn free(&self) -> MutexGuard<'_, Vec<RequestId>> {

@@ -277,7 +277,7 @@ fn has_waited(error: &Error) -> bool {
 }
 
 /// Whether it is possible that a node executed the request despite this error.
-fn may_be_done(error: &Error) -> bool {
+pub(crate) fn may_be_done(error: &Error) -> bool {
     let is_broken = matches!(error, Error::Timeout { .. } | Error::Broken { .. });
     is_broken || error.is(Code::Stalled) || error.is(Code::OutcomeUnknown)
 }

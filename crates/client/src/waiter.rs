@@ -11,6 +11,7 @@ use hyper::Method;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::{Call, Client};
+use crate::entering::Unsettled;
 use crate::error::Error;
 use crate::kept_lease::KeptLease;
 use crate::lock_queue::HeldLock;
@@ -29,6 +30,8 @@ const LEAVE_MAX: Duration = Duration::from_secs(1);
 /// What a client waits for.
 pub(crate) struct Request<'a> {
     pub(crate) path: &'a str,
+    /// The path that also creates the lease, if there is one.
+    pub(crate) entrance: Option<&'a str>,
     pub(crate) value: &'a [u8],
     pub(crate) ttl: Duration,
     pub(crate) wait: Option<Duration>,
@@ -40,6 +43,9 @@ struct Waiter<'a> {
     request: Request<'a>,
     began: Instant,
     lease: Option<KeptLease>,
+    /// The lock that came with the lease.
+    entered: Option<HeldLock>,
+    unsettled: Option<Unsettled<'a>>,
     last_error: Option<Error>,
     blocking_keys: Vec<String>,
 }
@@ -65,6 +71,8 @@ pub(crate) async fn take<S>(
         request,
         began: Instant::now(),
         lease: None,
+        entered: None,
+        unsettled: None,
         last_error: None,
         blocking_keys: Vec::new(),
     };
@@ -82,6 +90,12 @@ pub(crate) async fn take<S>(
     };
     if let Some(lease) = waiter.lease {
         let _ = timeout(patience, lease.release()).await;
+    } else if let Some(undoing) = waiter
+        .unsettled
+        .and_then(|mut it| it.undo())
+        .filter(|_| ended.is_ok())
+    {
+        let _ = timeout(patience, undoing).await;
     }
     ended
 }
@@ -89,7 +103,7 @@ pub(crate) async fn take<S>(
 impl Waiter<'_> {
     async fn wait(&mut self) -> Result<(HeldLock, KeptLease), Error> {
         while self.lease.is_none() {
-            match self.grant().await {
+            match self.enter().await {
                 Ok(lease) => self.lease = Some(lease),
                 Err(busy) if busy.is_limit() && !self.left().is_zero() => sleep(PAUSE).await,
                 // A wrong address must fail at once, so no other first error is repeated.
@@ -97,7 +111,10 @@ impl Waiter<'_> {
             }
         }
         // The first request does not wait. So it soon ends its turn, and names a blocking key.
-        let mut turn = Some(self.client.keepers.takes.acquire().await);
+        let mut turn = match self.entered {
+            Some(_) => None,
+            None => Some(self.client.keepers.takes.acquire().await),
+        };
         let (mut has_held, mut is_out) = (false, false);
         loop {
             let round_max = turn.as_ref().map_or(ROUND, |_| Duration::ZERO);
@@ -149,6 +166,9 @@ impl Waiter<'_> {
     }
 
     async fn ask(&mut self, round_max: Duration) -> Result<HeldLock, Error> {
+        if let Some(held) = self.entered.take() {
+            return Ok(held);
+        }
         let lease = match &self.lease {
             Some(lease) => lease,
             None => {
@@ -167,6 +187,27 @@ impl Waiter<'_> {
         let call = Call::new(Method::POST, query(self.request.path, &parameters));
         let call = call.body(self.request.value.to_vec()).repeatable();
         self.client.json(call, time).await
+    }
+
+    /// The first lease, which can come with its lock.
+    async fn enter(&mut self) -> Result<KeptLease, Error> {
+        let Request {
+            entrance,
+            value,
+            ttl,
+            is_work,
+            ..
+        } = self.request;
+        // A tie must come before the place.
+        let Some(entrance) = entrance.filter(|_| !self.client.ties.unwrap_or(is_work)) else {
+            return self.grant().await;
+        };
+        let entering = self
+            .client
+            .enter((entrance, value, ttl), &mut self.unsettled);
+        let (lease, lock) = entering.await?;
+        self.entered = lock;
+        Ok(lease)
     }
 
     async fn grant(&self) -> Result<KeptLease, Error> {

@@ -68,7 +68,10 @@ impl Client {
         let (mut outages, mut failures) = (0, 0);
         loop {
             let stopped = async { drop(stop.as_mut().await) };
-            let pause = match self.take(&path, &options.who, &options, stopped).await {
+            let pause = match self
+                .take((&path, None), &options.who, &options, stopped)
+                .await
+            {
                 Ok(Ok(lock)) => {
                     outages = 0;
                     let (leader, began) = (Arc::new(Leadership(lock)), Instant::now());
@@ -129,7 +132,7 @@ impl Client {
         let (options, cooldown, host) = (options.for_work(), milliseconds(cooldown), host());
         let job = [("cooldown", Some(&*cooldown)), ("host", Some(&*host))];
         let begin = query(&format!("/v1/jobs/{}/begin", percent_encode(name)), &job);
-        let taking = self.take(&begin, &options.who, &options, pending::<()>());
+        let taking = self.take((&begin, None), &options.who, &options, pending::<()>());
         let lock = match taking.await {
             Ok(Ok(lock)) => Arc::new(lock),
             Ok(Err(())) => return Ok(false),

@@ -66,7 +66,7 @@ async fn next_request(listener: &TcpListener) -> (TcpStream, String) {
             .find_map(|it| it.strip_prefix("content-length: "));
         let mut body = vec![0; length.map_or(0, |it| it.parse().unwrap())];
         let _ = stream.read_exact(&mut body).await;
-        if !head.starts_with("POST /v1/leases:") {
+        if !head.starts_with("POST /v1/leases:") && !head.contains("/enter?") {
             return (stream, head);
         }
         answer(stream, "404 Not Found", UNKNOWN_PATH).await;

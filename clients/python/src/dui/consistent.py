@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
+from typing import TypeVar
 
 from .asking import Asking, octets, unless_unknown
 from .entries_feed import EntriesFeed
-from .exchange import JSON
+from .exchange import JSON, Call
 from .lock import Lock
 from .mirror import Mirror
 from .paths import path_of, with_query
@@ -16,6 +17,7 @@ from .types import Compare, ConsistentEntry, ConsistentList, ConsistentWritten, 
 from .updates import ConsistentEntries, ConsistentFollow, RevisionsFollow
 from .waiting import both
 
+T = TypeVar("T")
 CONSISTENT = "/v1/consistent"
 
 
@@ -34,7 +36,8 @@ class Consistent(Asking):
         hour.
         """
         path = with_query(path_of(key, CONSISTENT), stale="true" if stale else None, rev=revision)
-        return await unless_unknown(self._read_agreed(ConsistentEntry, path))
+        call = Call("GET", path, self._agreed_s_max, True, purpose="stale" if stale else "read")
+        return await unless_unknown(self._ask(ConsistentEntry, call))
 
     @both
     async def put_consistent(
@@ -60,7 +63,7 @@ class Consistent(Asking):
         """
         path = with_query(path_of(key, CONSISTENT), lease=lease, prev="true" if previous else None, **guard(lock))
         headers = conditions(if_revision, if_absent)
-        return await self._write_once(ConsistentWritten, "PUT", path, octets(value), headers)
+        return await self._write_entries(ConsistentWritten, "PUT", path, octets(value), headers)
 
     @both
     async def delete_consistent(
@@ -72,7 +75,7 @@ class Consistent(Asking):
         """
         path = with_query(path_of(key, CONSISTENT), prev="true" if previous else None, **guard(lock))
         headers = conditions(if_revision, False)
-        return await unless_unknown(self._write_once(ConsistentWritten, "DELETE", path, headers=headers))
+        return await unless_unknown(self._write_entries(ConsistentWritten, "DELETE", path, b"", headers))
 
     @both
     async def list_consistent(
@@ -146,7 +149,7 @@ class Consistent(Asking):
             "success": [operation.json for operation in success],
             "failure": [operation.json for operation in failure],
         }
-        return await self._write_once(TxnResult, "POST", f"{CONSISTENT}:txn", json.dumps(body).encode(), JSON)
+        return await self._write_entries(TxnResult, "POST", f"{CONSISTENT}:txn", json.dumps(body).encode(), JSON)
 
     @both
     async def compact(self, revision: int) -> None:
@@ -155,6 +158,11 @@ class Consistent(Asking):
         Nodes also do this by themselves.
         """
         await self._write_once(dict, "POST", with_query(f"{CONSISTENT}:compact", rev=revision))
+
+    async def _write_entries(self, kind: type[T], method: str, path: str, body: bytes, headers: Mapping[str, str]) -> T:
+        """As `_write_once`, for a write that can travel in a batch."""
+        call = Call(method, path, self._agreed_s_max, True, body, headers, has_id=True, purpose="write")
+        return await self._ask(kind, call)
 
 
 def conditions(if_revision: int | None, if_absent: bool) -> dict[str, str]:

@@ -7,14 +7,16 @@ import json
 import math
 import os
 import ssl
-from collections.abc import Awaitable, Callable, Iterator, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
-from typing import TypeVar
+from functools import partial
+from typing import Any, Literal, TypeVar
 
 import h11
 
 from . import environment, tls
+from .batching import SMALL_BYTES_MAX, Batched
 from .connection import Connection
 from .errors import BadAddress, Broken, Closed, Error, NoAnswer, NotUnderstood, Problem, Timeout, Unreachable, Untrusted
 from .nodes import Nodes, best, may_be_done, worth_another
@@ -69,6 +71,8 @@ class Call:
     scope: Scope | None = None
     # The type of its connection, if it needs one of its own.
     connection: type[Connection] | None = None
+    # If set, it can travel in a batch with calls of the same purpose. One kind can stall while the others go on.
+    purpose: Literal["read", "stale", "write"] | None = None
 
 
 class Exchange:
@@ -81,7 +85,7 @@ class Exchange:
         self.tied_leases: bool | None = None
         self._token = token
         self._context = context
-        self._request_ids = RequestIds()
+        self.request_ids = RequestIds()
         self._pool = PerProcess(lambda: Pool(Process(runtime)))
 
     @property
@@ -98,8 +102,8 @@ class Exchange:
         try:
             if not call.waits and not await turns.admit(ticket, scope, patience, call.until):
                 raise Timeout(self.nodes.current, "the time that this call has waited for its turn")
-            if call.has_id:
-                request_id = self._request_ids.take()
+            if call.has_id and REQUEST_ID not in call.headers:
+                request_id = self.request_ids.take()
                 call = replace(call, headers={**call.headers, REQUEST_ID: str(request_id)})
             answer = await self._try_nodes(call, scope, receive)
             is_answered = True
@@ -112,7 +116,7 @@ class Exchange:
                 turns.answered = now()
             turns.leave(ticket)
             if request_id and not pool.process.is_inherited:
-                self._request_ids.give_back(request_id)
+                self.request_ids.give_back(request_id)
 
     async def open(
         self, call: Call, address: str, scope: Scope, note: Callable[[str | None], None] = lambda _: None
@@ -176,13 +180,47 @@ class Exchange:
             await scope.sleep(pause)
 
     async def _send(self, call: Call, address: str, scope: Scope, token: str | None) -> Body:
-        headers = {"authorization": f"Bearer {token}"} if token else {}
         limit = max(min(call.timeout, call.until - now()), 0)
         if not limit:
             raise Timeout(address, "the time that was left")
+        if not call.purpose or len(call.path) + len(call.body) > SMALL_BYTES_MAX:
+            return await succeeded(await self._request(call, address, scope, token, limit))
+        it = Batched(call.method, call.path, call.headers, call.body, now() + limit)
+        batches = self._pool.get().batches
+        with batches.joined(it, address, (token, call.purpose), partial(self._post, address, token)) as lane:
+            if not await batches.wait(it, lane, scope):
+                raise Timeout(address, f"{round(limit, 3):g} s")
+            if it.error:
+                raise it.error
+            if it.status:
+                return await succeeded(Answered(address, it.status, it.answer))
+            return await succeeded(await self._request(call, address, scope, token, limit, it.until))
+
+    async def _post(self, address: str, token: str | None, batch: bytes, limit: float) -> AsyncIterator[bytes] | None:
+        """Sends a batch. No caller's scope may end the calls of the others."""
+        call = Call("POST", "/v1/consistent:batch", limit, False, batch, JSON)
+        body = await self._request(call, address, self.process.scope(), token, limit)
+        try:
+            return (await succeeded(body)).lines()
+        except Problem as problem:
+            if problem.code != "unknown_path":
+                return None
+        except NotUnderstood:
+            if body.status // 100 != 4:
+                # A proxy may have passed the batch on.
+                raise
+        self._pool.get().batches.note_unknown(address)
+        return None
+
+    async def _request(
+        self, call: Call, address: str, scope: Scope, token: str | None, limit: float, until: float = math.inf
+    ) -> Body:
+        """Returns the answer, whatever its status is."""
+        headers = {"authorization": f"Bearer {token}"} if token else {}
         pool = self._pool.get()
         connection = pool.take(address, scope, call.connection)
         body = Body(pool, connection, limit)
+        body.until = min(body.until, until)
         try:
             with explained(connection, limit):
                 if not connection.is_open:
@@ -194,13 +232,19 @@ class Exchange:
             body.close()
             raise
         body.headers = {name.decode(): value.decode("latin-1") for name, value in head.headers}
-        if head.status_code < 300:
-            return body
-        try:
-            problem = await body.json(Problem)
-        except NotUnderstood:
-            raise NotUnderstood(address, f"status {head.status_code}") from None
-        raise problem
+        body.status = head.status_code
+        return body
+
+
+async def succeeded(body: Body) -> Body:
+    """Raises the problem of an answer that is no success."""
+    if body.status < 300:
+        return body
+    try:
+        problem = await body.json(Problem)
+    except NotUnderstood:
+        raise NotUnderstood(body.address, f"status {body.status}") from None
+    raise problem
 
 
 class Body:
@@ -212,6 +256,7 @@ class Body:
         self._closed = Signal()
         self._limit = limit
         self.address = connection.address
+        self.status = 0
         self.headers: Mapping[str, str] = {}
         self.asked = now()
         self.until = self.asked + limit
@@ -238,6 +283,21 @@ class Body:
             self.close()
         return b"".join(parts)
 
+    async def lines(self) -> AsyncIterator[bytes]:
+        """Each complete line."""
+        line = bytearray()
+        try:
+            while chunk := await self.next():
+                *ends, rest = chunk.split(b"\n")
+                for end in ends:
+                    yield bytes(line + end)
+                    line.clear()
+                line += rest
+                if len(line) > ANSWER_BYTES_MAX:
+                    raise NotUnderstood(self.address, f"an answer of more than {ANSWER_BYTES_MAX} bytes")
+        finally:
+            self.close()
+
     async def download(self) -> bytes:
         """All bytes, however many they are, for as long as they keep arriving."""
         self.wait_for_each(PIECE_S_MAX)
@@ -251,11 +311,13 @@ class Body:
 
     async def json(self, kind: type[T]) -> T:
         """The whole answer, converted from JSON to this type."""
-        text = await self.whole()
         try:
-            return read(kind, json.loads(text))
+            return read(kind, await self._parsed())
         except (TypeError, ValueError) as why:
             raise NotUnderstood(self.address, str(why)) from why
+
+    async def _parsed(self) -> Any:
+        return json.loads(await self.whole())
 
     def close(self) -> None:
         """Only the reader may call this. Others end the scope of the call."""
@@ -268,6 +330,19 @@ class Body:
         if not self._closed.is_set:
             self.connection.close()
             self.close()
+
+
+class Answered(Body):
+    """An answer that came in a batch. It has only `json`."""
+
+    def __init__(self, address: str, status: int, parsed: Any) -> None:
+        self.address, self.status, self._value = address, status, parsed
+
+    async def _parsed(self) -> Any:
+        return self._value
+
+    def __del__(self) -> None:
+        """It has no connection."""
 
 
 @contextmanager

@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 import math
 from contextlib import suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from .errors import Closed, Error, Problem
@@ -189,38 +190,22 @@ class Kept:
         return done
 
     async def _revoke(self, until: float) -> None:
-        exchange, limit = self._keeper.exchange, self._keeper.limit
-        until = min(until, now() + min(max(self.ends - now(), RELEASE_S_MIN), limit))
-        # The end of the client does not interrupt this.
-        scope, count = Scope(self._process), exchange.nodes.count
-        timeout = min(ATTEMPT_S_MAX, (until - now()) / 2) if count > 1 else limit
-        call = Call(
-            "DELETE", self.path, timeout, True, has_id=True, is_urgent=True, is_single=True, until=until, scope=scope
-        )
-        errors: list[Error] = []
-        while True:
-            try:
-                await exchange.ask(call, Body.whole)
-                self._is_revoked = True
-                return
-            except Closed:
+        until, errors = min(until, now() + max(self.ends - now(), RELEASE_S_MIN)), list[Error]()
+        try:
+            await insist(self._keeper, Call("DELETE", self.path, 0, True, has_id=True, until=until), errors)
+            self._is_revoked = True
+        except Closed:
+            raise
+        except Error as error:
+            if not is_unknown(error):
+                self._process.warn("%s was not released, and ends within %g s: %s", self.what, self.ttl, error)
                 raise
-            except Error as error:
-                if is_unknown(error):
-                    self._is_revoked = True
-                    if any(map(may_be_done, errors)):
-                        return
-                    if self.is_held and not self._is_reported:
-                        self._report_loss("its lease had ended before its release")
-                    raise
-                errors.append(error)
-                rounds, within = divmod(len(errors), count)
-                seconds = 0 if within else min(pause(rounds), RELEASE_S_MIN / 4)
-                if not (error.may_pass or within and worth_another(error, True)) or now() + seconds >= until:
-                    self._process.warn("%s was not released, and ends within %g s: %s", self.what, self.ttl, error)
-                    raise
-                LOG.debug("trying again to release %s: %s", self.what, error)
-            await scope.sleep(seconds)
+            self._is_revoked = True
+            if any(map(may_be_done, errors)):
+                return
+            if self.is_held and not self._is_reported:
+                self._report_loss("its lease had ended before its release")
+            raise
 
     def _has(self, signal: Signal) -> bool:
         if self._process.is_inherited:
@@ -237,6 +222,26 @@ class Kept:
     def _report_loss(self, why: str) -> None:
         self._is_reported = True
         self._process.warn_behind("%s is lost: %s", self.what, why)
+
+
+async def insist(keeper: Keeper, call: Call, errors: list[Error]) -> bytes:
+    """Repeats a request of a release after errors that may pass, and adds these to `errors`."""
+    until, count = min(call.until, now() + keeper.limit), keeper.exchange.nodes.count
+    # The end of the client does not interrupt this.
+    scope = Scope(keeper.process)
+    timeout = min(ATTEMPT_S_MAX, (until - now()) / 2) if count > 1 else keeper.limit
+    call = replace(call, timeout=timeout, is_urgent=True, is_single=True, until=until, scope=scope)
+    while True:
+        try:
+            return await keeper.exchange.ask(call, Body.whole)
+        except Error as error:
+            rounds, within = divmod(len(errors) + 1, count)
+            seconds = 0 if within else min(pause(rounds), RELEASE_S_MIN / 4)
+            if not (error.may_pass or within and worth_another(error, True)) or now() + seconds >= until:
+                raise
+            errors.append(error)
+            LOG.debug("trying a release again: %s", error)
+        await scope.sleep(seconds)
 
 
 def is_limit(error: Error) -> bool:

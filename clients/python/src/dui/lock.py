@@ -6,6 +6,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Optional
 
 from .asking import Asking, octets
+from .entering import HeldLock
 from .errors import Error
 from .exchange import Call
 from .following import Following
@@ -14,7 +15,7 @@ from .nodes import long_poll
 from .paths import duration, escape, with_query
 from .process import Scope
 from .types import LockPlace, LockQueue
-from .waiter import ROUND_S, HeldLock
+from .waiter import ROUND_S
 from .waiting import finish
 
 if TYPE_CHECKING:

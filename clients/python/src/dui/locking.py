@@ -161,5 +161,8 @@ class Locking(Asking):
         return (await self._read_agreed(ElectionList, "/v1/elections")).elections
 
     async def _lock(self, name: str, ttl: float, wait: float | None, who: str, slots: int) -> Lock:
-        path = with_query(f"/v1/locks/{escape(name)}/acquire", slots=None if slots == 1 else slots)
-        return Lock(self, *await Waiter(self._keeper.get(), f"the lock {name!r}", ttl, wait).take(path, who.encode()))
+        options = {"slots": None if slots == 1 else slots}
+        path = with_query(f"/v1/locks/{escape(name)}/acquire", **options)
+        entrance = with_query(f"/v1/locks/{escape(name)}/enter", **options)
+        waiter = Waiter(self._keeper.get(), f"the lock {name!r}", ttl, wait)
+        return Lock(self, *await waiter.take(path, who.encode(), entrance))

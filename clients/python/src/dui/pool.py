@@ -8,6 +8,7 @@ from __future__ import annotations
 import threading
 from collections import deque
 
+from .batching import Batches
 from .connection import Connection
 from .process import Process, Scope
 from .signals import now
@@ -23,6 +24,7 @@ class Pool:
         self.process = process
         self.turns = Turns(process, REQUESTS_MAX)
         self.urgent_turns = Turns(process, REQUESTS_MAX)
+        self.batches = Batches(process)
         # Reentrant, because a signal handler or the garbage collector can end a request.
         self._mutex = threading.RLock()
         # For each node: its idle connections with the times at which they expire, the oldest first.

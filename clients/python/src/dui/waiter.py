@@ -5,13 +5,14 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import replace
 
-from .errors import Closed, Error, Problem, Timeout
-from .exchange import Body, Call
+from .entering import Entered, HeldLock, undo
+from .errors import Closed, Error, NotUnderstood, Problem, Timeout
+from .exchange import REQUEST_ID, Body, Call
 from .keeper import Keeper
 from .lease import RENEWALS, Kept, is_limit, is_unknown
-from .nodes import long_poll, pause, worth_another
+from .nodes import long_poll, may_be_done, pause, worth_another
 from .paths import duration, with_query
 from .process import Scope
 from .reports import LOG
@@ -30,16 +31,6 @@ PAUSE_S_MAX = 0.5
 TIE_S_MAX = 1.0
 # How often a call that does not wait asks for a lock, if each answer comes too late to count.
 TRIES_MAX = 3
-
-
-@dataclass(frozen=True)
-class HeldLock:
-    """A lock that a client has, as the API reports it."""
-
-    name: str
-    key: str
-    token: int
-    lease: str
 
 
 class Waiter:
@@ -73,6 +64,9 @@ class Waiter:
         self._lease: Kept | None = None
         self._is_queued = self._has_held = False
         self._blockers: set[str] = set()
+        # The lock that came with the lease, and the end of the undoing if that answer was lost.
+        self._entered: HeldLock | None = None
+        self._undone: Signal | None = None
 
     async def keep(self) -> Kept:
         """A lease that is certain."""
@@ -89,11 +83,12 @@ class Waiter:
             await self._give_up(why)
             raise
 
-    async def take(self, path: str, value: bytes) -> tuple[HeldLock, Kept]:
-        """Waits until this client has the lock or leads."""
+    async def take(self, path: str, value: bytes, entrance: str | None = None) -> tuple[HeldLock, Kept]:
+        """Waits until this client has the lock or leads. The path `entrance` also creates the lease."""
         try:
             try:
-                await self._grant()
+                # A tie must come before the place.
+                await (self._enter(entrance, value) if entrance and not self._ties else self._grant())
             except Error as error:
                 # A wrong address must show at once, but a busy node is worth the wait.
                 if not (self._waits and is_limit(error)):
@@ -158,9 +153,11 @@ class Waiter:
         """Asks once. Returns None if the lock was granted, but too little of the lease is certain."""
         scope = self._scope.also(lease.lost)
         try:
-            if not self._is_queued:
-                await self._renew_if_slow(lease, scope)
-            held = await self._exchange.ask(self._call(lease, path, value, scope), lambda body: body.json(HeldLock))
+            held, self._entered = self._entered, None
+            if not held:
+                if not self._is_queued:
+                    await self._renew_if_slow(lease, scope)
+                held = await self._exchange.ask(self._call(lease, path, value, scope), lambda it: it.json(HeldLock))
             self._has_held = True
             if lease.ends - now() > lease.ttl / 2:
                 scope.check()
@@ -186,16 +183,52 @@ class Waiter:
             "POST", full, timeout, True, value, waits=wait > 0, is_single=self._waits, until=self._until, scope=scope
         )
 
-    async def _grant(self) -> Kept:
-        async def keep(body: Body) -> Kept:
-            lease = self._lease = Kept(self._keeper, await body.json(Lease), body.asked, self._what)
-            self._keeper.add(lease)
-            return lease
-
+    def _grant_call(self, path: str = "/v1/leases") -> Call:
         timeout = self._keeper.try_s if self._waits else self._keeper.limit
-        path = with_query("/v1/leases", ttl=duration(self._ttl))
-        call = Call("POST", path, timeout, True, has_id=True, until=self._until, scope=self._scope)
-        lease = await self._exchange.ask(call, keep)
+        path = with_query(path, ttl=duration(self._ttl))
+        return Call("POST", path, timeout, True, has_id=True, until=self._until, scope=self._scope)
+
+    def _keep(self, granted: Lease, asked: float) -> Kept:
+        lease = self._lease = Kept(self._keeper, granted, asked, self._what)
+        self._keeper.add(lease)
+        return lease
+
+    async def _receive_lease(self, body: Body) -> Kept:
+        return self._keep(await body.json(Lease), body.asked)
+
+    async def _enter(self, entrance: str, value: bytes) -> None:
+        """Gets a lease, and its lock if that is free."""
+
+        async def receive(body: Body) -> None:
+            entered = await body.json(Entered)
+            self._keep(entered.lease, body.asked)
+            self._entered = entered.lock
+
+        self._scope.check()
+        process, request_id, is_unsure = self._keeper.process, self._exchange.request_ids.take(), False
+        grant = replace(self._grant_call(), headers={REQUEST_ID: str(request_id)})
+        # The end of the client waits for the undoing.
+        with process.busy():
+            try:
+                try:
+                    await self._exchange.ask(replace(grant, path=self._grant_call(entrance).path, body=value), receive)
+                except (NotUnderstood, Problem) as error:
+                    if isinstance(error, Problem) and error.code != "unknown_path":
+                        raise
+                    # An older node. An earlier try at another one may have the lock, so the id stays the same.
+                    is_unsure = True
+                    await self._exchange.ask(grant, self._receive_lease)
+            except BaseException as why:
+                is_unsure = is_unsure or not isinstance(why, Error) or isinstance(why, Closed) or may_be_done(why)
+                if is_unsure and not self._lease and not process.is_inherited:
+                    self._undone = undo(self._keeper, grant, request_id, self._ttl)
+                raise
+            finally:
+                if not self._undone and not process.is_inherited:
+                    self._exchange.request_ids.give_back(request_id)
+
+    async def _grant(self) -> Kept:
+        lease = await self._exchange.ask(self._grant_call(), self._receive_lease)
         # Before the lease joins a queue, which a dead waiter would block, too.
         if self._ties:
             await self._scope.wait(self._keeper.ties.add(lease), min(now() + TIE_S_MAX, self._until))
@@ -212,10 +245,13 @@ class Waiter:
 
     async def _give_up(self, why: BaseException) -> None:
         """Ends the lease, so that the next client does not have to wait for it."""
-        if not self._lease or not self._lease.give_up():
+        if self._lease and self._lease.give_up():
+            # In the background, because a second cancellation must not stop it.
+            revoked = self._lease.revoke_behind()
+        elif self._undone and not isinstance(why, Error):
+            revoked = self._undone
+        else:
             return
-        # In the background, because a second cancellation must not stop it.
-        revoked = self._lease.revoke_behind()
         # A coroutine that is being closed cannot wait.
         if not isinstance(why, GeneratorExit):
             until = self._deadline + RETURN_LATE_S if self._waits else math.inf

@@ -6,9 +6,11 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::Request;
 use dui_client::{
-    ChangeKind, Code, Compare, ConsistentOptions, ReadOptions, Txn, TxnOperation, Watch,
-    WatchEvent, WatchFilter,
+    ChangeKind, Code, Compare, ConsistentOptions, LockOptions, ReadOptions, Txn, TxnOperation,
+    Watch, WatchEvent, WatchFilter,
 };
+use futures_util::FutureExt;
+use futures_util::future::join_all;
 use serde_json::Value;
 
 use crate::nodes::{Answer, TestNode, answer, eventually, next};
@@ -325,4 +327,94 @@ async fn a_watch_says_which_changes_are_missing() {
     };
     assert_eq!(compacted.revision, last);
     assert_eq!(change(&mut watch).await.1, "a");
+}
+
+#[tokio::test]
+async fn calls_that_wait_travel_together_and_keep_their_own_results() {
+    let ann = leader().await;
+    let answered = async || {
+        let metrics = ann.metrics().await;
+        let counts = metrics
+            .lines()
+            .filter(|it| it.starts_with("dui_http_requests_total{"));
+        counts
+            .map(|it| it.rsplit(' ').next().unwrap().parse::<usize>().unwrap())
+            .sum::<usize>()
+    };
+    let put = async |number: usize| {
+        let mut options = ConsistentOptions::default().if_absent();
+        if number % 7 == 6 {
+            options = options.lease("00000000000000aa");
+        }
+        let (key, value) = (format!("key/{number}"), [0xff, b'\n', number as u8]);
+        ann.client.put_consistent(&key, value, &options).await
+    };
+    let before = answered().await;
+    let mut puts: Vec<_> = (0..200).map(|it| Box::pin(put(it))).collect();
+    for put in &mut puts {
+        assert!(put.now_or_never().is_none());
+    }
+    // These have not left the client yet.
+    puts.truncate(190);
+    let written = join_all(puts).await;
+    // Each batch counts too.
+    let batches = answered().await - before - 190;
+    assert!((1..20).contains(&batches), "{batches}");
+    let get = async |it| {
+        ann.client
+            .get_consistent(&format!("key/{it}"), &ReadOptions::default())
+            .await
+    };
+    for (number, entry) in join_all((0..200).map(get)).await.into_iter().enumerate() {
+        match (written.get(number), entry.unwrap()) {
+            (Some(Ok(written)), Some(entry)) if number % 7 != 6 => {
+                assert_eq!(entry.revision, written.revision);
+                assert_eq!(entry.value.as_bytes(), [0xff, b'\n', number as u8]);
+            }
+            (Some(Err(error)), None) if number % 7 == 6 => assert!(error.is(Code::UnknownLease)),
+            (None, None) => {}
+            other => panic!("{number}: {other:?}"),
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_lock_comes_with_its_lease_and_a_grant_with_the_same_id_finds_or_bars_it() {
+    let ann = leader().await;
+    let [first, second, late] = [1, 2, 3].map(|it| format!("{it:016x}-1"));
+    let post =
+        async |path, id: &str| json(&ask(&ann, "POST", path, &[("dui-request-id", id)]).await);
+    let (enter, grant) = ("/v1/locks/a/enter?ttl=1h", "/v1/leases?ttl=2s");
+    let holder = post(enter, &first).await;
+    assert_eq!(holder["lock"]["lease"], holder["lease"]["id"], "{holder}");
+    assert_eq!(post(grant, &first).await, holder["lease"]);
+    assert_eq!(post(enter, &first).await["lease"], holder["lease"]);
+    let waiter = post(enter, &second).await;
+    assert!(
+        waiter["lease"]["id"].is_string() && waiter["lock"].is_null(),
+        "{waiter}"
+    );
+    post(grant, &late).await;
+    post(enter, &late).await;
+    let [queue] = &ann.client.locks().await.unwrap()[..] else {
+        panic!("there is one lock");
+    };
+    assert_eq!(
+        (holder["lock"]["token"].as_u64(), queue.waiting_count),
+        (Some(queue.holders[0].token), 1)
+    );
+}
+
+#[tokio::test]
+async fn a_lock_that_is_dropped_before_its_first_answer_is_given_up() {
+    let ann = leader().await;
+    let options = LockOptions::default().ttl(Duration::from_secs(3_600));
+    // The connection is open, so the request leaves without another poll.
+    ann.client.locks().await.unwrap();
+    let mut locking = Box::pin(ann.client.lock("a", &options));
+    assert!((&mut locking).now_or_never().is_none());
+    let is_held = async || json(&ask(&ann, "GET", "/v1/locks", &[]).await)["locks"][0].is_object();
+    eventually("the node has the lock", is_held).await;
+    drop(locking);
+    eventually("it is free", async || !is_held().await).await;
 }
