@@ -4,7 +4,8 @@ There are five managers and a worker on hosts of their own. Clients on each host
 values of the same few keys, and record what they learn. Meanwhile managers are killed, stopped, cut
 off (also one way), demoted and replaced, and have slow and full disks and clocks that jump. Then
 `dui-linearizability` searches an order of all operations that explains every answer. Other clients
-measure how long entries live that have a lease.
+measure how long entries live that have a lease. On two hosts, 16 threads also share one Python
+client, which sends their calls in batches.
 
 Each client asks the node of its own host, so most reads arrive at followers. The metrics must show
 that the followers answered from their own copies.
@@ -22,7 +23,7 @@ import random
 import re
 import time
 
-from tests.harness import faults, histories, lab, net, nodes, verdict
+from tests.harness import faults, histories, lab, net, nodes, shared_clients, verdict
 
 MINUTES = verdict.amount("SOAK_MINUTES", 60)
 # The answers are checked again and again, each time after this many minutes.
@@ -75,6 +76,7 @@ def play(show, town, program):
     count = 0
     for number, minutes in enumerate(faults.parts(MINUTES, PART_MINUTES), 1):
         recording = histories.Recording(town, f"part-{number}", stale=False)
+        shared = [shared_clients.join(recording, host) for host in (town.hosts[0], town.hosts[-1])]
         counters = [FollowerReads(host) for host in town.hosts]
         faults.play(town, minutes * 60)
         net.wait_for("all nodes serve reads again", lambda: all(serves(node) for node in town.cluster.live), HEALED_S)
@@ -83,6 +85,9 @@ def play(show, town, program):
         for line in said[:20]:
             show.say(f"     {line}")
         show.must(holds, f"part {number}: every answer is explained: {said[-1]}")
+        for it in shared:
+            it.client.close()
+            show.must(it.batches > minutes * 60, f"part {number}: a shared client has sent {it.batches:,} batches")
         local = sum(counter.count for counter in counters)
         show.must(local > FOLLOWER_READS_MIN * recording.count,
                   f"part {number}: followers answered {local:,} reads, beside {recording.count:,} recorded operations; "
