@@ -4,44 +4,105 @@ docs/benchmarks.md states the method. The aims are shown, and do not decide the 
 """
 
 import contextlib
+import dataclasses
 import pathlib
+import statistics
 import subprocess
 import tempfile
+import time
 
 from bench import loads, natives
 from bench.natives import Entrant
-from tests.harness import lab, net, stores, verdict
+from tests.harness import crowd, lab, net, stores, verdict
 
 CLIENTS = 64
-ROUNDS, KILLS, SAMPLE_S, WARM_S = verdict.scaled(7), verdict.scaled(3), 1.5, verdict.scaled(40)
-RATE_AIM, WORKER_AIMS = 1.25, {"put": 1.3, "get": 1.8}
-DELAY_S = 0.1
-UNITS = {**loads.UNITS, "client's CPU": "µs"}
+ROUNDS, KILLS, SAMPLE_S, WARM_S = verdict.scaled(5), verdict.scaled(3), 1.0, verdict.scaled(30)
+WORKER_AIMS = {"put": 1.3, "get": 1.8}
+DELAY_S, CLOUD_SYNC_S = 0.1, 0.005
+UNITS = {**loads.UNITS, "client's CPU": "µs", "all CPU": "µs"}
+PEERS = natives.Etcd, natives.NATS, natives.ZooKeeper
+
+
+@dataclasses.dataclass(frozen=True)
+class Row:
+    """A single or shared client is at the leader. Several are spread over the members."""
+
+    what: str
+    operation: str
+    callers: int
+    is_shared: bool = False
+    aims: dict[str, float] = dataclasses.field(default_factory=dict)
+
+
+ROWS = [
+    Row("64 clients: put", "put", CLIENTS, aims={"rate": 1.2, "p99": 1}),
+    Row("64 clients: linearizable get", "get", CLIENTS),
+    Row("64 clients: stale get", "stale get", CLIENTS),
+    Row("64 callers on one client: put", "put", CLIENTS, is_shared=True, aims={"all CPU": 0.67}),
+    Row("1 client: put", "put", 1, aims={"rate": 1}),
+    Row("a free lock:", "lock", 1),
+    Row("a lock among 8 clients:", "lock", 8),
+]
+ON_CLOUD_DISKS = [
+    Row("syncs of 5 ms, 64 clients: put", "put", CLIENTS, aims={"rate": 1.5}),
+    # Its time is that of its syncs. The aim is 0.9 of the peer's.
+    Row("syncs of 5 ms, a free lock:", "lock", 1, aims={"rate": 1.11}),
+]
 
 
 def compare(show: verdict.Show, entrants: list[Entrant], what: str, found: list[loads.Series],
-            aim: float | None = None) -> None:
+            aims: dict[str, float]) -> None:
+    """Each quantity stands beside the peer that is best at it. An aim is about NATS and ZooKeeper."""
     ours, *others = found
     for quantity, samples in ours.items():
-        for peer, theirs in zip(entrants[1:], others, strict=True):
-            show.figure("natives", f"{what} {quantity}", UNITS[quantity], samples, peer.name, theirs[quantity],
-                        aim if quantity == "rate" else None)
+        peers = {it.name: series[quantity] for it, series in zip(entrants[1:], others, strict=True)}
+        order = sorted(peers, key=lambda it: statistics.median(peers[it]), reverse=quantity == "rate")
+        rival = next(it for it in order if it != "etcd")
+        for peer in order:
+            aim = aims.get(quantity) if peer == rival else None
+            is_shown = aim or peer == order[0] and quantity != "all CPU"
+            show.figure("natives" if is_shown else "", f"{what} {quantity}", UNITS[quantity], samples, peer,
+                        peers[peer], aim)
 
 
-def speeds(show: verdict.Show, entrants: list[Entrant]) -> None:
-    for it in entrants:
-        it.connect(CLIENTS, it.store.places)
-        # Java compiles its code while it runs.
-        for operation, part in ("put", 1), ("get", 0.25):
-            it.sample(operation, WARM_S * part if it.name == "ZooKeeper" else SAMPLE_S)
-    for operation, aim in ("put", RATE_AIM), ("get", None):
-        found = loads.alternate(entrants, ROUNDS, Entrant.sample, operation, SAMPLE_S)
-        compare(show, entrants, f"{CLIENTS} clients: {operation}", found, aim)
-    for it in entrants:
-        it.connect(1, it.at_leader())
-        it.sample("put", SAMPLE_S)
-    found = loads.alternate(entrants, ROUNDS, Entrant.sample, "put", SAMPLE_S)
-    compare(show, entrants, "1 client: put", found, RATE_AIM)
+def speeds(show: verdict.Show, entrants: list[Entrant], rows: list[Row]) -> None:
+    def sample(it: Entrant, operation: str) -> loads.Sample:
+        found = it.sample(operation, SAMPLE_S)
+        return found | {"all CPU": found["CPU"] + found["client's CPU"]}
+
+    for row in rows:
+        able = [it for it in entrants if it.name != "NATS" or row.operation in ("put", "stale get")]
+        for it in able:
+            is_spread = row.callers > 1 and not row.is_shared
+            it.connect(row.callers, it.store.places if is_spread else it.at_leader(), row.is_shared)
+            # Java compiles its code while it runs.
+            warm_s = (WARM_S if row is rows[0] else 4) if it.name == "ZooKeeper" else SAMPLE_S / 2
+            it.sample(row.operation, warm_s)
+        compare(show, able, row.what, loads.alternate(able, ROUNDS, sample, row.operation), row.aims)
+
+
+def callers(show: verdict.Show, it: Entrant) -> None:
+    """The CPU time of a put in the Python and Rust clients: among 64 callers on one client, and alone."""
+    programs = {"Python's tasks": [*lab.python_client(), lab.REPO / "bench/callers.py", "tasks"],
+                "Python's threads": [*lab.python_client(), lab.REPO / "bench/callers.py", "threads"],
+                "Rust's tasks, in a debug build": [lab.test_build() / "examples/callers"]}
+    address = f"DUI_ADDR={it.store.access.url(it.at_leader()[0])}"
+
+    def sample(program: subprocess.Popen[str]) -> loads.Sample:
+        assert program.stdin and program.stdout
+        before = time.clock_gettime(crowd.cpu_clock(program.pid))
+        print(file=program.stdin, flush=True)
+        puts = int(program.stdout.readline())
+        return {"CPU": (time.clock_gettime(crowd.cpu_clock(program.pid)) - before) / puts * 1e6}
+
+    for name, argv in programs.items():
+        with contextlib.ExitStack() as ends:
+            both = [ends.enter_context(subprocess.Popen(
+                it.store.access.command(address, *argv, str(count), str(SAMPLE_S)),
+                stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)) for count in (CLIENTS, 1)]
+            loads.alternate(both, 1, sample)
+            many, one = loads.alternate(both, ROUNDS, sample)
+        show.figure("callers", f"{name}: CPU of a put among 64", "µs", many["CPU"], "alone", one["CPU"], 1)
 
 
 def proves_syncs(show: verdict.Show, it: Entrant) -> None:
@@ -98,22 +159,30 @@ def ways(show: verdict.Show, protected: Entrant, plain: Entrant) -> None:
 def main(show: verdict.Show) -> None:
     lab.need("strace", "apt-get install strace")
     natives.built("native-load")
+    lab.test_build()
     show.binary = lab.binary()
     lab.enter_namespace()
-    with contextlib.ExitStack() as ends:
-        home = pathlib.Path(ends.enter_context(tempfile.TemporaryDirectory(dir=lab.out()))).resolve()
-        entrants = [ends.enter_context(natives.entrant(show, stores.Dui, home, 20_000))]
-        with natives.entrant(show, stores.DuiWithKeyFiles, home, 21_000) as plain:
-            ways(show, entrants[0], plain)
-        for kind, port in (natives.Etcd, 24_000), (natives.NATS, 22_000), (natives.ZooKeeper, 23_000):
-            entrants.append(ends.enter_context(natives.entrant(show, kind, home, port)))
-        speeds(show, entrants)
-        for it in entrants:
-            proves_syncs(show, it)
-        compare(show, entrants, "`kill -9` of the leader:", loads.alternate(entrants, KILLS, pause))
+    with tempfile.TemporaryDirectory(dir=lab.out()) as directory:
+        home = pathlib.Path(directory).resolve()
+        with contextlib.ExitStack() as ends:
+            entrants = [ends.enter_context(natives.entrant(show, stores.Dui, home, 20_000))]
+            with natives.entrant(show, stores.DuiWithKeyFiles, home, 21_000) as plain:
+                ways(show, entrants[0], plain)
+            callers(show, entrants[0])
+            entrants += [ends.enter_context(natives.entrant(show, kind, home, 22_000 + 1_000 * number))
+                         for number, kind in enumerate(PEERS)]
+            speeds(show, entrants, ROWS)
+            for it in entrants:
+                proves_syncs(show, it)
+            compare(show, entrants, "`kill -9` of the leader:", loads.alternate(entrants, KILLS, pause), {})
+        with contextlib.ExitStack() as ends:
+            slowed = [natives.slowed(kind, CLOUD_SYNC_S) for kind in (stores.Dui, *PEERS)]
+            speeds(show, [ends.enter_context(natives.entrant(show, kind, home, 25_000 + 1_000 * number))
+                          for number, kind in enumerate(slowed)], ON_CLOUD_DISKS)
 
 
 if __name__ == "__main__":
     verdict.run("native-speed", main, namespace=False, limits=[
-        "each put gets a higher version, and each get the last value", "a majority syncs before a put is answered",
+        "each put gets a higher version, each get the last value, and a lock has one holder",
+        "a majority syncs before a put is answered",
     ])

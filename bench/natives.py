@@ -13,7 +13,7 @@ import socket
 import subprocess
 import time
 from collections.abc import Iterator, Sequence
-from typing import Any
+from typing import Any, cast
 
 from bench.rivals import settle
 from tests.harness import crowd, lab, net, nodes, peers, stores, verdict
@@ -139,6 +139,15 @@ class ZooKeeper(Peer):
             return line.makefile().read().split("Mode: ")[1].startswith("leader")
 
 
+def slowed(kind: type[stores.Store], sync_s: float) -> type[stores.Store]:
+    """The same store, whose syncs take this much longer. strace stops a member at no other call."""
+    def command(store: stores.Store, number: int) -> list[object]:
+        return [shutil.which("strace"), "-D", "-qq", "-f", "--seccomp-bpf", "-o/dev/null", "-etrace=fsync,fdatasync",
+                f"-einject=fsync,fdatasync:delay_exit={sync_s}s", *cast(Any, kind).command(store, number)]
+
+    return type(kind.__name__, (kind,), {"command": command})
+
+
 class Entrant:
     """A cluster with its load program. A cluster of dui also has a worker."""
 
@@ -165,10 +174,10 @@ class Entrant:
             raise lab.FellShort(f"the clients of {self.name} have ended during '{do}'")
         return json.loads(line)
 
-    def connect(self, clients: int, places: Sequence[str]) -> None:
-        """Replaces the clients. Each has one connection, and they are spread over these places."""
+    def connect(self, clients: int, places: Sequence[str], is_shared: bool = False) -> None:
+        """Replaces the callers. Unless they share a client, each has its own, and they are spread over these places."""
         urls = [self.store.access.url(it) if self.workers else it for it in places]
-        self.order("connect", places=[[urls[number % len(urls)]] for number in range(clients)])
+        self.order("connect", places=[[urls[number % len(urls)]] for number in range(clients)], shared=is_shared)
         settle(self.cpu_s)
 
     def sample(self, operation: str, seconds: float) -> dict[str, float]:
@@ -178,7 +187,8 @@ class Entrant:
         before, clients_before = self.cpu_s(), clients_s()
         told = self.order(operation, seconds=seconds)
         settle(self.cpu_s)
-        return {"rate": told["calls"] / told["seconds"], "CPU": (self.cpu_s() - before) / told["calls"] * 1e6,
+        return {"rate": told["calls"] / told["seconds"], "p99": lab.ms(told["p99_s"]),
+                "CPU": (self.cpu_s() - before) / told["calls"] * 1e6,
                 "client's CPU": (clients_s() - clients_before) / told["calls"] * 1e6}
 
 

@@ -27,7 +27,8 @@ def main(args: argparse.Namespace) -> None:
     natives.built("native-load")
     lab.enter_namespace()
     stage, entrants = lab.Stage("one-way"), []
-    kind = stores.DuiWithKeyFiles if args.open else stores.Dui
+    kind: type[stores.Store] = stores.DuiWithKeyFiles if args.open else stores.Dui
+    kind = natives.slowed(kind, args.sync_s) if args.sync_s else kind
     with contextlib.ExitStack() as ends:
         home = pathlib.Path(ends.enter_context(tempfile.TemporaryDirectory(dir=lab.out())))
         ends.callback(stage.end_processes)
@@ -35,7 +36,7 @@ def main(args: argparse.Namespace) -> None:
             stage.binary = binary
             it = ends.enter_context(natives.entrant(stage, kind, home, 20_000 + 100 * number, "-profile", args.profile))
             places = {"leader": it.at_leader(), "members": it.store.places, "worker": list(it.workers)}
-            it.connect(args.clients, places[args.at])
+            it.connect(args.clients, places[args.at], args.shared)
             entrants.append(it)
         found = loads.alternate(entrants, args.rounds, sample, args)
     shutil.rmtree(stage.dir)
@@ -49,11 +50,13 @@ def main(args: argparse.Namespace) -> None:
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("operation", choices=["put", "get"])
+    parser.add_argument("operation", choices=["put", "get", "stale get", "lock"])
     parser.add_argument("at", choices=["leader", "members", "worker"])
     parser.add_argument("clients", type=int)
     parser.add_argument("binaries", nargs="+")
     parser.add_argument("--open", action="store_true", help="without TLS and tokens")
+    parser.add_argument("--shared", action="store_true", help="all callers use one client")
+    parser.add_argument("--sync-s", type=float, default=0, help="delays each sync")
     parser.add_argument("--seconds", type=float, default=1.5)
     parser.add_argument("--rounds", type=int, default=1)
     parser.add_argument("--profile", default="", metavar="FILE", help="gets a CPU profile of the Go client")

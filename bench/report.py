@@ -14,7 +14,7 @@ from tests.harness.result import HOLDS, Figure, Result, Samples, release
 
 RESULTS, PAGE, README = "bench/results", "docs/benchmarks.md", "README.md"
 TABLES = ("members", "leader", "aims", "strain", "shared", "services", "dashboard", "memory", "start", "containers",
-          "suites", "natives", "ways", "successor")
+          "suites", "natives", "callers", "ways", "successor")
 # These tables have a chart with this title. A figure named "ROW: COLUMN" is one of their cells.
 GRIDS = {"put": "Puts", "get": "Linearizable gets", "held": "Memory of a member after the load"}
 # The figures that the README repeats, with their programs.

@@ -1,4 +1,4 @@
-// Native-load puts and gets through the usual Go client of a store.
+// Native-load puts, gets and locks through the usual Go client of a store.
 //
 //	native-load [-ca FILE] [-token TOKEN] dui|etcd|nats|zookeeper
 //
@@ -19,6 +19,7 @@ import (
 	"runtime/pprof"
 	"sort"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -36,10 +37,11 @@ var (
 )
 
 type order struct {
-	// One of "connect", "put", "get" and "gap".
+	// "connect", "gap", or one of the operations.
 	Do string
-	// For "connect": the addresses of each client.
+	// For "connect": the addresses of each client, and whether all use the connection of the first.
 	Places  [][]string
+	Shared  bool
 	Seconds float64
 	// For "gap": the process to kill.
 	Victim int
@@ -68,17 +70,47 @@ func (c *client) checkedPut(number int) error {
 	return nil
 }
 
-func (c *client) checkedGet(number int) error {
-	value, err := c.get(c.keys[number])
+func (c *client) checkedGet(number int, isStale bool) error {
+	value, err := c.get(c.keys[number], isStale)
 	if err == nil && !bytes.Equal(value, c.values[number]) {
 		log.Fatalf("%s has %q, and not its last value", c.keys[number], value)
 	}
 	return err
 }
 
-func connect(places [][]string) (clients []*client) {
+// holders counts the clients that have the common lock.
+var holders atomic.Int64
+
+// checkedLock takes and releases a lock. The holder lets other goroutines run, so a second one would show.
+func (c *client) checkedLock(name string) error {
+	release, err := c.lock(name)
+	if err != nil {
+		return err
+	}
+	if holders.Add(1) > 1 {
+		log.Fatalf("%s has two holders", name)
+	}
+	runtime.Gosched()
+	holders.Add(-1)
+	return release()
+}
+
+var operations = map[string]func(*client, int) error{
+	"put":       (*client).checkedPut,
+	"get":       func(it *client, number int) error { return it.checkedGet(number, false) },
+	"stale get": func(it *client, number int) error { return it.checkedGet(number, true) },
+	"lock":      func(it *client, _ int) error { return it.checkedLock("lock") },
+}
+
+func connect(places [][]string, isShared bool) (clients []*client) {
 	for number, own := range places {
-		it := &client{store: dial(flag.Arg(0), own)}
+		it := new(client)
+		if isShared && number > 0 {
+			it.store = clients[0].store
+			it.close = func() {}
+		} else {
+			it.store = dial(flag.Arg(0), own)
+		}
 		for key := range it.keys {
 			it.keys[key] = fmt.Sprintf("key-%d-%d", number, key)
 		}
@@ -103,7 +135,10 @@ func rate(clients []*client, seconds float64, call func(*client, int) error) map
 		}
 		return times
 	})
-	return map[string]any{"calls": len(times), "seconds": time.Since(began).Seconds(), "least_s": times[0].Seconds()}
+	return map[string]any{
+		"calls": len(times), "seconds": time.Since(began).Seconds(),
+		"least_s": times[0].Seconds(), "p99_s": times[len(times)*99/100].Seconds(),
+	}
 }
 
 // gap kills a process, and measures the time until the next put succeeds.
@@ -162,15 +197,14 @@ func main() {
 			for _, old := range clients {
 				old.close()
 			}
-			clients = connect(it.Places)
-		case "put":
-			result = rate(clients, it.Seconds, (*client).checkedPut)
-		case "get":
-			result = rate(clients, it.Seconds, (*client).checkedGet)
+			clients = connect(it.Places, it.Shared)
 		case "gap":
 			result = gap(clients, it.Seconds, it.Victim)
 		default:
-			log.Fatalf("there is no order %q", it.Do)
+			if operations[it.Do] == nil {
+				log.Fatalf("there is no order %q", it.Do)
+			}
+			result = rate(clients, it.Seconds, operations[it.Do])
 		}
 		check(json.NewEncoder(os.Stdout).Encode(result))
 	}

@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	dui "github.com/buming/dui/clients/go"
@@ -17,14 +18,18 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	etcd "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.uber.org/zap"
 )
 
 // A store is one connection, with the default settings of its client.
 type store struct {
 	// The result rises with each put of the key.
-	put   func(key string, value []byte) (uint64, error)
-	get   func(key string) ([]byte, error)
+	put func(key string, value []byte) (uint64, error)
+	// Unless it is stale, it includes every complete write. NATS has no such read.
+	get func(key string, isStale bool) ([]byte, error)
+	// It waits for a lock that ends with its client. NATS has none.
+	lock  func(name string) (release func() error, err error)
 	close func()
 }
 
@@ -52,20 +57,24 @@ func openDui(places []string, config *tls.Config) store {
 			written, err := client.PutConsistent(ctx, key, value, nil)
 			return written.Revision, err
 		},
-		get: func(key string) ([]byte, error) {
-			entry, err := client.GetConsistent(ctx, key, nil)
+		get: func(key string, isStale bool) ([]byte, error) {
+			entry, err := client.GetConsistent(ctx, key, &dui.ReadOptions{Stale: isStale})
 			if entry == nil {
 				return nil, err
 			}
 			return entry.Value, nil
 		},
-		// Its idle connections end by themselves.
-		close: func() {},
+		lock: func(name string) (func() error, error) {
+			lock, err := client.Lock(ctx, name, nil)
+			return func() error { return lock.Release(ctx) }, err
+		},
+		close: func() { client.Close() },
 	}
 }
 
 func openEtcd(places []string, config *tls.Config) store {
 	client := must(etcd.New(etcd.Config{Endpoints: places, TLS: config, Logger: zap.NewNop()}))
+	session := sync.OnceValue(func() *concurrency.Session { return must(concurrency.NewSession(client)) })
 	return store{
 		put: func(key string, value []byte) (uint64, error) {
 			written, err := client.Put(ctx, key, string(value))
@@ -74,12 +83,20 @@ func openEtcd(places []string, config *tls.Config) store {
 			}
 			return uint64(written.Header.Revision), nil
 		},
-		get: func(key string) ([]byte, error) {
-			found, err := client.Get(ctx, key)
+		get: func(key string, isStale bool) ([]byte, error) {
+			var options []etcd.OpOption
+			if isStale {
+				options = append(options, etcd.WithSerializable())
+			}
+			found, err := client.Get(ctx, key, options...)
 			if err != nil || len(found.Kvs) == 0 {
 				return nil, err
 			}
 			return found.Kvs[0].Value, nil
+		},
+		lock: func(name string) (func() error, error) {
+			lock := concurrency.NewMutex(session(), name)
+			return func() error { return lock.Unlock(ctx) }, lock.Lock(ctx)
 		},
 		close: func() { client.Close() },
 	}
@@ -97,7 +114,7 @@ func openNats(places []string, config *tls.Config) store {
 	check(err)
 	return store{
 		put: func(key string, value []byte) (uint64, error) { return bucket.Put(ctx, key, value) },
-		get: func(key string) ([]byte, error) {
+		get: func(key string, isStale bool) ([]byte, error) {
 			entry, err := bucket.Get(ctx, key)
 			if err != nil {
 				return nil, err
@@ -126,9 +143,18 @@ func openZooKeeper(places []string, config *tls.Config) store {
 			}
 			return uint64(stat.Mzxid), nil
 		},
-		get: func(key string) ([]byte, error) {
+		get: func(key string, isStale bool) ([]byte, error) {
+			if !isStale {
+				if _, err := connection.Sync("/" + key); err != nil {
+					return nil, err
+				}
+			}
 			value, _, err := connection.Get("/" + key)
 			return value, err
+		},
+		lock: func(name string) (func() error, error) {
+			lock := zk.NewLock(connection, "/"+name, zk.WorldACL(zk.PermAll))
+			return lock.Unlock, lock.Lock()
 		},
 		close: connection.Close,
 	}
