@@ -6,7 +6,8 @@
 //! - A write that finds no round under way begins one at once.
 //! - On a long link, a round mostly waits for the network. The next one does not wait for its end.
 //! - On a slow disk, the clients that a round has answered would just miss the next one, and each
-//!   write would take two syncs. So the next round waits a quarter of a sync for them.
+//!   write would take two syncs. So the next round waits a quarter of a sync for them, if they are
+//!   few enough to be back by then.
 
 use std::time::Duration;
 
@@ -18,6 +19,8 @@ use crate::room::ROOM_MIN;
 const HOLD_MAX: Duration = Duration::from_millis(2);
 /// With a quicker sync, the next round waits for no client. Timers are too coarse for that.
 const SLOW_SYNC: Duration = Duration::from_millis(3);
+/// About what the nodes and a client need to pass an answer on, and bring the next write.
+const RETURN: Duration = Duration::from_micros(100);
 /// One stalled sync says nothing about the next, so a longer one counts as this.
 const SYNC_MAX: Duration = Duration::from_millis(100);
 /// A round with this cost gains nothing by growing, and the followers can begin to receive it.
@@ -90,7 +93,9 @@ impl RoundPlan {
         self.under_way -= 1;
         if self.under_way == 0 {
             self.expected = self.held + writes;
-            self.until = (sync >= SLOW_SYNC).then(|| now + sync.min(SYNC_MAX) / 4);
+            let wait = sync.min(SYNC_MAX) / 4;
+            let is_worthwhile = sync >= SLOW_SYNC && RETURN * writes as u32 <= wait;
+            self.until = is_worthwhile.then(|| now + wait);
         }
     }
 }
@@ -142,6 +147,14 @@ mod tests {
         assert_eq!(plan.next(now + sync), Next::At(now + 10 * MS));
         assert_eq!(plan.next(now + 10 * MS), Next::Now);
         plan.hold(SMALL);
+        assert_eq!(plan.next(now + sync), Next::Now);
+    }
+
+    #[test]
+    fn the_next_round_does_not_wait_for_more_clients_than_can_return_in_time() {
+        let (now, sync) = (Instant::now(), 8 * MS);
+        let mut plan = holding(now, sync);
+        plan.end(now + sync, sync, 32);
         assert_eq!(plan.next(now + sync), Next::Now);
     }
 
