@@ -23,7 +23,8 @@ import random
 import re
 import time
 
-from tests.harness import faults, histories, lab, net, nodes, shared_clients, verdict
+from tests.harness import faults, histories, lab, net, nodes, verdict
+from tests.robustness import shared_clients
 
 MINUTES = verdict.amount("SOAK_MINUTES", 60)
 # The answers are checked again and again, each time after this many minutes.
