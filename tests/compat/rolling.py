@@ -8,7 +8,7 @@ cluster version of this build, nothing rises, and the release must be able to do
 import hashlib
 import shutil
 
-from tests.compat import contents
+from tests.compat import contents, hashes
 from tests.compat.releases import CLUSTER_VERSION
 from tests.harness import histories, lab, net, nodes
 from tests.robustness import clients, damage, snapshots
@@ -102,6 +102,8 @@ class Rolling:
             # A repair would hide that the upgrade has changed a copy.
             wrong += [f"{name(host)} logs {line}" for line in fleet.events(host, "copy_damaged")]
             self.ids, self.token = ids, leader["revision"]
+        if self.release.has_stamps:
+            wrong += hashes.differences(fleet)
         self.show.must(
             not wrong, f"{what}: each manager gives the same {len(self.answers)} answers" + lab.listed(wrong)
         )
