@@ -111,8 +111,11 @@ fn a_copy_goes_from_a_cluster_to_a_new_one() {
     assert_eq!(refused.status.code(), Some(1));
     let said = stderr(&refused);
     assert!(said.contains("no backup of dui"), "{said}");
-    let refused = first.ask(&["restore", dirs.path().to_str().unwrap()]);
-    assert!(stderr(&refused).contains("has no backup"));
+    let empty = dirs.path().join("empty");
+    let restore_empty = || stderr(&first.ask(&["restore", empty.to_str().unwrap()]));
+    assert!(restore_empty().contains("cannot open"));
+    fs::create_dir(&empty).unwrap();
+    assert!(restore_empty().contains("has no backup"));
     let restored = first.ask(&["restore", path, "--json"]);
     let restored: Value = serde_json::from_slice(&restored.stdout).unwrap();
     assert_eq!(restored["recovered_from"], before["cluster_id"]);
