@@ -55,8 +55,11 @@ class Caller(histories.Client):
         compare, operation = self.dui.Compare, self.dui.TxnOperation
         conditions = [compare.value(key, str(old)) if old else compare.version(key, 0) for old in expected]
         try:
-            done = self.client.txn([operation.put(key, str(new)) if new else operation.delete(key)],
-                                   compare=conditions, failure=[operation.get(key)])
+            done = self.client.txn(
+                [operation.put(key, str(new)) if new else operation.delete(key)],
+                compare=conditions,
+                failure=[operation.get(key)],
+            )
         except self.dui.Error as error:
             # The client promises that every other error has changed nothing.
             is_unknown = importlib.import_module("dui.nodes").may_be_done(error)
