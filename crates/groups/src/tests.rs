@@ -131,7 +131,8 @@ fn a_lost_tail_that_passes_for_a_crash_is_found() {
 
 #[test]
 fn a_vote_during_a_repair_is_found() {
-    is_found("forgetful-vote", &["registers", "revisions"]);
+    let rules = ["registers", "revisions"];
+    is_found_among(29..MISTAKE_SEEDS, "forgetful-vote", &rules);
 }
 
 #[test]

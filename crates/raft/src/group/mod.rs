@@ -547,6 +547,8 @@ impl Group {
     /// [`GroupError`].
     pub async fn confirm(&self) -> Result<(), GroupError> {
         if Bug::SkippedReadIndex.is_made() && self.watch_status().status().leads {
+            // A caller that repeats a refused write counts on this wait. Virtual time would stand still.
+            tokio::time::sleep(Duration::from_millis(1)).await;
             return Ok(());
         }
         let policy = openraft::ReadPolicy::ReadIndex;
