@@ -150,7 +150,7 @@ class Views(Story):
         expect(page.locator(".gauge", has_text="Last backup")).to_contain_text("none")
         page.keyboard.press("2")
         shows(page, "Members", "h1")
-        expect(page.locator("tbody tr").first).to_contain_text(re.compile(r"\d+\.\d+\.\d+(?![.\d:])"))
+        expect(page.get_by_role("cell", name=re.compile(r"^\d+\.\d+\.\d+$"))).to_have_count(3)
         page.keyboard.press("/")
         page.keyboard.type("worker")
         expect(page.locator("a.row")).to_have_text(["worker-1", "worker-2"])
