@@ -50,7 +50,7 @@ CALLS = ("open openat openat2 read pread64 readv write pwrite64 writev fsync fda
 # Events and conditions that report a failed action. The node tries each of these actions again.
 NAMED = {"storage_failed", "entries_not_stored", "entries_not_compacted", "managers_log_failed", "group_stopped",
          "group_not_started", "bootstrap_not_written", "old_data_not_moved", "managers_log_waits",
-         "managers_log_not_compacted", "disk_not_measured", "not_renewed", "file_not_in_use"}
+         "managers_log_not_compacted", "disk_not_measured", "not_renewed", "file_not_in_use", "space_awaited"}
 # After these, it has another way, and must go on to lead.
 WORKED_AROUND = {"managers_log_in_memory", "cluster_tokens_not_read"}
 
@@ -472,7 +472,10 @@ def at_start(new, facts, point, error):
                  *options(sample, file, call, nth, error))
     came = "?"
     try:
-        if sample.ready_or_ended():
+        # On a full disk, the node repeats its whole start.
+        sample.wait("ready, ended or waiting for space",
+                    lambda: sample.node.ready or sample.ended() or "space_awaited" in sample.named(), 30)
+        if "space_awaited" in sample.named() or sample.ready_or_ended():
             # The first call of each thread fails. So the node tries again until the show ends it.
             sample.wait("led, or said why not", lambda: sample.named() & NAMED or sample.leader(), 40)
             # A host stores its papers and its tokens beside the election, or after it.
