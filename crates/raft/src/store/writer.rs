@@ -13,10 +13,12 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{io, mem, panic, thread};
 
 use dui_disk::{Disk, Missing, is_full, is_out_of_files};
+// The time of a sync decides when a round begins, so in simulations it must be virtual.
+use tokio::time::Instant;
 
 use super::end::End;
 use super::file::{self, NEXT, Newest, Prepared};
