@@ -296,7 +296,14 @@ impl Host {
         let write = move |dir: &Path| {
             let stored = host_file::read(dir).ok().flatten();
             // A file of a former user is written anew.
-            let is_private = |name| files.make_private(name).unwrap_or(true);
+            let is_private = |name| match files.make_private(name) {
+                Ok(is_own) => is_own,
+                Err(error) if error.kind() == ErrorKind::NotFound => true,
+                Err(error) => {
+                    tracing::warn!(target: "dui", event = "storage_failed", file = name, %error);
+                    true
+                }
+            };
             if !is_private(HOST_FILE) || stored.as_ref() != Some(&file) {
                 let written = files.replace(HOST_FILE, file.to_bytes());
                 // The renewer stores the addresses later.
