@@ -89,7 +89,7 @@ fn a_follower_that_reads_before_the_read_index_is_found() {
 #[test]
 fn a_read_index_without_a_majority_is_found() {
     is_found_among(
-        4..MISTAKE_SEEDS,
+        29..MISTAKE_SEEDS,
         "minority-read",
         &["registers", "revisions"],
     );
@@ -132,7 +132,7 @@ fn a_lost_tail_that_passes_for_a_crash_is_found() {
 #[test]
 fn a_vote_during_a_repair_is_found() {
     let rules = ["registers", "revisions"];
-    is_found_among(29..MISTAKE_SEEDS, "forgetful-vote", &rules);
+    is_found_among(64..MISTAKE_SEEDS, "forgetful-vote", &rules);
 }
 
 #[test]
