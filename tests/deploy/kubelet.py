@@ -245,7 +245,7 @@ class Pods(unittest.TestCase):
         self.assertEqual((kubelet.cluster(), set(kubelet.votes())), (led, voters))
 
     def test_the_plain_deployment_of_the_documents_is_updated_and_stays_the_same_cluster(self):
-        text = (REPO / "docs/kubernetes.md").read_text().split("## A plain Deployment")[1]
+        text = (REPO / "docs/key-files.md").read_text().split("### A plain Deployment")[1]
         deployment, _ = yaml.safe_load_all(text.split("```yaml\n")[1].split("```")[0])
         spec = deployment["spec"]["template"]["spec"]
         _, secrets = chart_pods()

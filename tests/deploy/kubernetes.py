@@ -179,7 +179,7 @@ def without_helm(reader):
     reader.members(5)
     reader.voters(3)
     reader.proof_is("demanded")
-    plain = next(block for block in blocks(PAGE) if "kind: Deployment" in block.lines)
+    plain = next(block for block in blocks(PAGE.with_name("key-files.md")) if "kind: Deployment" in block.lines)
     reader.cluster.sh("kubectl apply --filename -", "\n".join(plain.lines).encode())
     reader.type("kubectl rollout status deployment/small", "kubectl exec deployment/small -- /dui leader")
     reader.type("kubectl delete deployment/small service/small", "kubectl delete --filename deploy/kubernetes")

@@ -108,8 +108,10 @@ def certificate(name, extension):
             f"-CA ca.pem -CAkey ca.key -CAcreateserial -extfile <(echo {extension}) -out {name}.pem")
 
 
-# A node with certificates that dui has not created. The page has created `tokens` and the key.
+# A node with certificates that dui has not created.
 AUTHORITY = [
+    *KEY,
+    ("ann", "dui token generate --role write --name deploy --out deploy.token >tokens"),
     ("ann", f"openssl req -x509 {NEW_KEY} -keyout ca.key -subj /CN=authority -out ca.pem"),
     ("ann", certificate("node", "subjectAltName=DNS:dui.example")),
     ("ann", certificate("grafana", "extendedKeyUsage=clientAuth")),

@@ -81,7 +81,7 @@ class Repository(unittest.TestCase):
         found = [("chart", chart["version"]), ("image of the chart", chart["appVersion"])]
         found += [("wheel", toml("clients/python/pyproject.toml")["project"]["version"])]
         found += [(name, one["version"]) for name, one in WORKSPACE["dependencies"].items() if "path" in one]
-        pages = ("install", "production", "containers", "kubernetes", "upgrade")
+        pages = ("install", "production", "containers", "kubernetes", "key-files", "upgrade")
         for path in tracked("deploy", *(f"docs/{page}.md" for page in pages)):
             names = re.findall(r"\bdui(?:_client|_bin)?[-_:](\d+\.\d+\.\d+)", (REPO / path).read_text())
             found += [(path, version) for version in names]
