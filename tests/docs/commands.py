@@ -37,7 +37,6 @@ the last token of that kind that a command has printed.
 
 import base64
 import contextlib
-import dataclasses
 import functools
 import os
 import pathlib
@@ -51,6 +50,7 @@ import time
 import unittest
 
 from tests.docs.given import GIVEN, THREE_MANAGERS
+from tests.docs.page import FENCE, HOSTS, KEYS, blocks, missing, promised
 from tests.harness import story
 from tests.harness.story import Story, binary, lab, net
 from tests.services import programs
@@ -60,7 +60,6 @@ SUMMARY = REPO / "docs/SUMMARY.md"
 # Pages that only say where their text is, because a release names their path.
 POINTERS = {path for path in (REPO / "docs").rglob("*.md") if path.read_bytes().startswith(b"# Moved\n")}
 PAGES = [REPO / "README.md", *sorted(set((REPO / "docs").rglob("*.md")) - POINTERS - {SUMMARY})]
-FENCE = re.compile(r"\s*```([^\s`]*) ?(.*)")
 # Commands that run until they are stopped.
 LASTS = re.compile(r"dui (run|init|join|up|watch|migrate|lease keep-alive|service run)\b(?!.*--(?:print-config|prepare))"
                    r"|dui .*--watch\b|curl .*-N\b|go run|python3 |etcd |consul agent ")
@@ -72,8 +71,6 @@ PLACEHOLDERS = ("dui1.WORKER…", "dui1.MANAGER…", "dui1.CLIENT…")
 # These watches print nothing until something changes. So the test makes a change.
 CHANGES = {"--event deploy --exec": "dui event deploy",
            "/v1/watch?consistent=config/": "dui put config/limit 70 --consistent"}
-KEYS = {"^C": signal.SIGINT, "^\\": signal.SIGQUIT}
-HOSTS = {"ann": 7, "bo": 8, "cy": 9}
 ALL_HOSTS = {**HOSTS, "di": 10, "laptop": 11}
 ALIASES = {"dui.example": "ann", "a.example": "ann", "b.example": "cy"}
 # xtask/tools unpacks etcd here.
@@ -87,71 +84,6 @@ COMMAND_S = 120
 def setUpModule():
     programs.fetch_from_conda("consul")
     story.setUpModule()
-
-
-# --- the content of a page ---
-
-@dataclasses.dataclass
-class Block:
-    """A code block, with the words and the reason after its language."""
-
-    line: int
-    language: str
-    words: list
-    reason: str
-    lines: list
-
-    def values(self, name):
-        """The values of the words `name=VALUE`."""
-        return [word.partition("=")[2] for word in self.words if word.startswith(f"{name}=")]
-
-    @property
-    def runs(self):
-        return self.language in ("sh", "console") and "norun" not in self.words
-
-    def steps(self):
-        """Each command, and the lines that the page shows below it."""
-        steps = []
-        for line in self.lines:
-            if self.language == "console" and not line.startswith(("$ ", "^")):
-                steps[-1][1].append(line)
-            elif steps and steps[-1][0].endswith("\\") and steps[-1][0] not in KEYS:
-                steps[-1][0] += "\n" + line
-            elif line.partition("#")[0].strip():
-                steps.append([line.removeprefix("$ "), []])
-        return steps
-
-
-def blocks(path):
-    """All code blocks of a page."""
-    block = None
-    for number, line in enumerate(path.read_text(encoding="utf-8").splitlines(), 1):
-        fence = FENCE.fullmatch(line)
-        if block and fence:
-            yield block
-            block = None
-        elif fence:
-            language, *words = fence[1].split(",")
-            block = Block(number, language, words, fence[2], [])
-        elif block:
-            block.lines.append(line)
-
-
-def promised(shown):
-    """The lines that a command must print: the first line, and the heading of each table."""
-    return [line for number, line in enumerate(shown) if number == 0 or line.isupper()]
-
-
-def fits(shown, line):
-    """Whether a line of the output matches a line on the page."""
-    pattern = ""
-    for word in shown.split():
-        if word == "…":
-            pattern += ".*"
-        else:
-            word = r"\S+" if re.search(r"[\d…]", word) else f"({'|'.join(HOSTS)})" if word in HOSTS else re.escape(word)
-            pattern += rf"\s*{word}(?!\S)"
-    return re.fullmatch(pattern + r"\s*", line) is not None
 
 
 # --- the terminals ---
@@ -352,10 +284,6 @@ class Pages(Story):
                 if process.poll() is None:
                     os.killpg(process.pid, signal.SIGKILL)
                     process.wait()
-
-
-def missing(wanted, output):
-    return [shown for shown in wanted if not any(fits(shown, line) for line in output.splitlines())]
 
 
 def test_of(path, reader):
