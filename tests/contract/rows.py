@@ -1,4 +1,4 @@
-"""Rows: what a holder, a waiter and a follower do at each event. docs/clients.md has the same rows in words.
+"""Rows: what a holder, a waiter and a follower do at each event. docs/lock-rules.md has the same rows.
 
 A limit of time here stands between a promise and the nearest wrong behaviour, so that a busy machine still meets it.
 

@@ -18,7 +18,7 @@ from tests.contract.rows import ROWS, Row
 from tests.contract.scene import Scene
 from tests.harness import lab, story
 
-MANUAL = lab.REPO / "docs/clients.md"
+MANUAL = lab.REPO / "docs/lock-rules.md"
 
 
 def play(scene: Scene, rows: Sequence[Row]) -> Iterator[tuple[str, bool]]:
