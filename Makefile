@@ -6,9 +6,9 @@
 #   make test-all  everything a change must pass; needs root and Docker, and installs the rest
 #   make deploy-test  more of what runs in containers, about 35 minutes
 #   make compat  compare with each release, and upgrade from it; COMPAT=surface runs one part
-#   make release-check  the long tests of safety and compatibility, about two and a half hours
+#   make release-check  the long tests that a release repeats; goes on after an interruption
 #   make soak   the long tests, for many hours; SOAK=store runs one, SOAK=list names them
-#   make bench  the benchmarks, about 35 minutes; BENCH=members runs one, BENCH=list names them
+#   make bench  the benchmarks; BENCH=members runs one, BENCH=list names them
 #   make results  put the results of the latest runs into bench/results and the documents
 #   make fuzz   throw bytes at the codec, the peer, HTTP, DNS, secrets and their files, log records and etcd's snapshots, FUZZ_SECONDS each (60)
 #   make dist   all packages, in target/dist; make tarball, make deb and make image build one; ARCH=aarch64 for ARM
@@ -36,6 +36,11 @@ STATIC_FLAGS := -C target-feature=+crt-static -C relocation-model=static --cfg g
 run:
 	@cargo run -p dui-cli --no-default-features --profile quick \
 		--config 'target."cfg(unix)".rustflags=["-Copt-level=0"]' -- up
+
+# Two replicas of a job, beside `make run` and with its binary.
+.PHONY: handover
+handover:
+	@PATH="$${CARGO_TARGET_DIR:-target}/quick:$$PATH" examples/handover.sh
 
 install:
 	@RUSTFLAGS='$(STATIC_FLAGS)' cargo install --locked --path crates/cli --profile local \
@@ -169,8 +174,9 @@ checker:
 compat: tools binary checker
 	@python3 -m tests.harness.runner soak $(or $(COMPAT),compat/)
 
-release-check: tools binary checker
-	@python3 -m tests.harness.runner release
+# Every test gets the binary of the packages, also those that otherwise take the debug build.
+release-check: tools binary checker image
+	@DUI_BIN="$$(realpath "$(PACKED)")" python3 -m tests.harness.runner release
 
 # A program that needs the release binary or the image builds it.
 soak: tools $(if $(filter list,$(SOAK)),,binary checker)
@@ -236,7 +242,7 @@ tools:
 	@xtask/tools
 
 static:
-	@cross=$$(xtask/cross '$(ARCH)'); \
+	@cross=$$(xtask/cross '$(ARCH)'); export DUI_COMMIT="$${DUI_COMMIT:-$$(xtask/commit)}"; \
 	RUSTFLAGS='$(STATIC_FLAGS)'" $$cross" cargo build --release --target $(STATIC_TARGET) -p dui-cli
 
 PACKED = $${CARGO_TARGET_DIR:-target}/$(STATIC_TARGET)/release/dui

@@ -36,10 +36,10 @@ def main(show):
     for count, runs in samples.items():
         times, each = zip(*runs, strict=True)
         theirs = [serf(show, count) for _ in range(ROUNDS)] if count == SERF_SIZE else []
-        show.figure("start", f"{count} workers start at once: all see all, after the first start", "s", times,
+        show.figure(f"{count} workers start at once: all see all, after the first start", "s", times,
                     "Serf" if theirs else "", theirs)
         show.judge(f"{count} workers start at once: CPU time of a node for each other node", each, "µs",
-                   median_max=COST_US, table="start")
+                   median_max=COST_US)
         costs[count] = statistics.median(each)
     spread = max(costs.values()) / min(costs.values())
     show.must(spread <= SPREAD, f"the largest is {spread:.2f} times the smallest; limit {SPREAD}")

@@ -44,7 +44,7 @@ def main(show):
         for name in list(programs)[::1 if number % 2 else -1]:
             rates[name].append(programs[name]())
         show.say(f"     {number}: " + ", ".join(f"{name} {of[-1]:,.0f}/s" for name, of in rates.items()))
-    show.figure("", "puts as `dui bench` counts them", "/s", rates["dui bench"], "wrk", rates["wrk"])
+    show.figure("puts as `dui bench` counts them", "/s", rates["dui bench"], "wrk", rates["wrk"])
     median = {name: statistics.median(samples) for name, samples in rates.items()}
     ratio = median["dui bench"] / median["wrk"]
     said = f"puts: median {median['dui bench']:,.0f}/s by dui bench, {ratio:.2f} of {median['wrk']:,.0f}/s by wrk"

@@ -99,7 +99,7 @@ def main(show: verdict.Show) -> None:
         theirs = puts(show, stores.Etcd(show, 3, pathlib.Path(home, "etcd"), 22_000), OPEN, OPEN)
         show.end_processes()
     for name in ours:
-        show.figure("strain", f"a put beside another client: {name}", "ms", ours[name], "etcd", theirs[name])
+        show.figure(f"a put beside another client: {name}", "ms", ours[name], "etcd", theirs[name])
     for name in LOADS:
         ratio = statistics.median(ours[name]) / statistics.median(ours["no load"])
         show.aim(ratio <= AIM, f"beside {name}, a put takes {ratio:.1f} times its quiet time; at most {AIM}")
@@ -110,7 +110,7 @@ def main(show: verdict.Show) -> None:
     small, large = flat(scene, 1), flat(scene, 10)
     for name, samples in large.items():
         what, _, few = name.partition("|")
-        show.figure("strain", what, "ms", samples, f"dui with {few}", small[name], FLAT_AIM)
+        show.figure(what, "ms", samples, f"dui with {few}", small[name], FLAT_AIM)
 
 
 if __name__ == "__main__":

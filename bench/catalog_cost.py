@@ -2,6 +2,9 @@
 
 Each service has one instance with a TTL check on each node. So the answer that shows a change has the same size in
 both catalogs. Each change concerns another instance, because the node would damp one that flaps.
+
+CPU time and traffic are means of 20 changes, less what the idle nodes use in that time. The CPU time includes the
+requests of the benchmark. The traffic is that of the peer port, with IP headers.
 """
 
 import collections

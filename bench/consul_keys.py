@@ -132,7 +132,7 @@ def compare(show: verdict.Show, what: str, peer: str, aims: dict[str, float],
         for samples, measure in list(zip((ours, theirs), measures, strict=True))[::-1 if number % 2 else 1]:
             samples.append(measure())
     for quantity in ours[0]:
-        show.figure("services", f"{what}: {quantity}", loads.UNITS[quantity], [it[quantity] for it in ours],
+        show.figure(f"{what}: {quantity}", loads.UNITS[quantity], [it[quantity] for it in ours],
                     peer, [it[quantity] for it in theirs], aims.get(quantity))
 
 

@@ -1,6 +1,7 @@
 """The dashboard with 300 members and a million keys: its size, its speed, and what it loads.
 
-Chromium and all nodes share the machine. The times include the delays of Playwright.
+Chromium and all nodes share the machine. The times include the delays of Playwright. The first failure comes
+directly after the overview opens. If the gossip about it leaves Chromium no time, it can take half a second.
 """
 
 import gzip
@@ -50,9 +51,9 @@ def fill(node: nodes.Node) -> None:
 def size(show: verdict.Show, node: nodes.Node, urls: list[str]) -> None:
     files = {url.partition(node.client)[2].partition("#")[0] for url in urls if "/ui/" in url}
     bodies = [node.answer("GET", path)[1] for path in files]
-    show.figure("dashboard", "its files, as the node sends them", "kB", [sum(map(len, bodies)) / 1000])
+    show.figure("its files, as the node sends them", "kB", [sum(map(len, bodies)) / 1000])
     show.judge("its files, each compressed by gzip", [sum(len(gzip.compress(it)) for it in bodies) / 1000], "kB",
-               worst_max=COMPRESSED_KB_AIM, table="dashboard")
+               worst_max=COMPRESSED_KB_AIM)
 
 
 def views(show: verdict.Show, tab: browser.Tab, node: nodes.Node) -> None:
@@ -70,7 +71,7 @@ def views(show: verdict.Show, tab: browser.Tab, node: nodes.Node) -> None:
             act()
             page.locator(selector).first.wait_for()
             samples.append(lab.ms(time.monotonic() - began))
-        show.judge(what, samples, "ms", median_max=ms_max, table="dashboard")
+        show.judge(what, samples, "ms", median_max=ms_max)
 
     def load() -> None:
         page.goto("about:blank")
@@ -104,7 +105,7 @@ def failures(show: verdict.Show, page: "Page", cluster: nodes.Cluster) -> None:
     heard, shown = page.evaluate("[heard, shown]")
     show.judge("from the API's event of a failure to the frame that shows it",
                [after - before for before, after in zip(heard, shown, strict=True)], "ms",
-               worst_max=FAILURE_MS_AIM, table="dashboard")
+               worst_max=FAILURE_MS_AIM)
 
 
 def main(show: verdict.Show) -> None:
@@ -124,7 +125,7 @@ def main(show: verdict.Show) -> None:
         views(show, tab, node)
         size(show, node, tab.urls)
         failures(show, tab.open(node), cluster)
-        show.figure("dashboard", "the page's JavaScript heap afterwards", "MiB", [tab.memory()["heap_mib"]])
+        show.figure("the page's JavaScript heap afterwards", "MiB", [tab.memory()["heap_mib"]])
         tab.page.screenshot(path=lab.out() / "dashboard.png")
         show.must(not tab.errors, "the console has no error" + nodes.listed(tab.errors))
 

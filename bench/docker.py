@@ -42,8 +42,8 @@ def stop(show, town):
         town.remove(node)
         town.start()
         town.all_see_all()
-    show.judge("stop: the last of the others shows `left`", left, "ms", worst_max=LEFT_MS, table="containers")
-    show.judge("stop: `docker stop` has returned", gone, "ms", worst_max=GONE_MS, table="containers")
+    show.judge("stop: the last of the others shows `left`", left, "ms", worst_max=LEFT_MS)
+    show.judge("stop: `docker stop` has returned", gone, "ms", worst_max=GONE_MS)
     show.must(set(codes) == {0}, f"stop: exit codes {codes}")
 
 
@@ -57,7 +57,7 @@ def kill(show, town):
         town.remove(node)
         town.start()
         town.all_see_all()
-    show.judge("kill: the last of the others shows `failed`", failed, "ms", worst_max=FAILED_MS, table="containers")
+    show.judge("kill: the last of the others shows `failed`", failed, "ms", worst_max=FAILED_MS)
 
 
 def cut(show, town):
@@ -71,8 +71,8 @@ def cut(show, town):
         docker("network", "connect", town.network, node.container)
         alive.append(lab.ms(town.last("member_alive", node, asked) - asked))
         town.all_see_all()
-    show.judge("disconnect: the last of the others shows `failed`", failed, "ms", table="containers")
-    show.judge("connect: the last of the others shows `alive`", alive, "ms", worst_max=ALIVE_MS, table="containers")
+    show.judge("disconnect: the last of the others shows `failed`", failed, "ms")
+    show.judge("connect: the last of the others shows `alive`", alive, "ms", worst_max=ALIVE_MS)
 
 
 if __name__ == "__main__":

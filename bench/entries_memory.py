@@ -32,7 +32,7 @@ def main(show):
     show.say(f"     {COUNT:,} entries written in {took:.1f} s, in batches of 1,000, durable")
     bytes_each = (rss_anon(ann) - empty) / COUNT
     show.judge("a shared entry of 96 bytes: anonymous memory", [bytes_each], "bytes", worst_max=BYTES_MAX,
-               table="memory", peer="Redis", theirs=[theirs])
+               peer="Redis", theirs=[theirs])
 
     ann.process.kill()
     cluster.gone(ann)
@@ -41,10 +41,10 @@ def main(show):
     net.wait_for("the node is ready again", lambda: again.read() or again.ready, 60)
     again.get(last)
     show.judge(f"a node answers from its {COUNT:,} shared entries after kill -9",
-               [time.time() - again.process.spawned], "s", worst_max=START_S_MAX, table="start")
+               [time.time() - again.process.spawned], "s", worst_max=START_S_MAX)
     bytes_each = (rss_anon(again) - empty) / COUNT
     show.judge("a shared entry of 96 bytes: anonymous memory after a restart", [bytes_each], "bytes",
-               worst_max=BYTES_MAX, table="memory")
+               worst_max=BYTES_MAX)
 
     began = time.time()
     bo = cluster.start("--discovery", "none", "--join", again.peer, *memory)
@@ -55,7 +55,7 @@ def main(show):
         time.sleep(0.05)
     join_s = time.time() - began
     bo.get(last)
-    show.judge(f"a new node gets {COUNT:,} shared entries", [join_s], "s", worst_max=JOIN_S_MAX, table="start")
+    show.judge(f"a new node gets {COUNT:,} shared entries", [join_s], "s", worst_max=JOIN_S_MAX)
     cluster.read()
     suspects = [line for node in cluster.all for line in node.events("member_suspect")]
     show.must(not suspects, "nobody was suspected meanwhile")

@@ -49,16 +49,16 @@ def measure(show: verdict.Show, disk: str) -> None:
         rates = single[kind] = in_turn({
             "Redis": functools.partial(redis.rate, command, 150_000),
             **{node: functools.partial(rate, node, kind) for node in ("dui", *GUARDED_MIN)}})
-        show.figure("shared", what, "/s", rates["dui"], "Redis", rates["Redis"])
+        show.figure(what, "/s", rates["dui"], "Redis", rates["Redis"])
         at_least(show, f"{what}, beside Redis", rates["dui"], rates["Redis"], REDIS_MIN)
         for guard, least in GUARDED_MIN.items():
-            show.figure("shared", f"{what}, with {guard}", "/s", rates[guard])
+            show.figure(f"{what}, with {guard}", "/s", rates[guard])
             at_least(show, f"{what} with {guard}, beside one without", rates[guard], rates["dui"], least)
     rates = in_turn({"dui": lambda: BATCH * rate("dui", "batch"), "Redis": lambda: redis.rate("set", 10**6, BATCH)})
-    show.figure("shared", f"write to memory, {BATCH} at a time", "/s", rates["dui"], "Redis", rates["Redis"])
+    show.figure(f"write to memory, {BATCH} at a time", "/s", rates["dui"], "Redis", rates["Redis"])
     at_least(show, "writes in batches, beside single writes of Redis", rates["dui"], single["put"]["Redis"], BATCH_MIN)
     rates = in_turn({"dui": lambda: rate("disk", "put"), "Redis": lambda: synced.rate("set", 200_000)})
-    show.figure("shared", "write to disk, on a host of `dui init`", "/s", rates["dui"], "Redis", rates["Redis"])
+    show.figure("write to disk, on a host of `dui init`", "/s", rates["dui"], "Redis", rates["Redis"])
 
 
 def start(show: verdict.Show, disk: str, tls: tuple[str, ...], ca: str) -> dict[str, nodes.Node]:

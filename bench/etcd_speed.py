@@ -1,6 +1,17 @@
 """Consistent entries beside etcd: rate, latency, CPU time and memory, with one condition changed at a time.
 
-docs/benchmarks.md states the method. The aims are shown, and do not decide the verdict.
+Each member has a network namespace of its own, and all sync to one disk. `loads.CASES` has the cases, each on new
+clusters. Every client has its own connection, and one request for a random key in flight.
+
+- A sample is a fixed number of requests, and lasts a few seconds at most. So a median can miss rare work, such as a
+  snapshot. The stores take turns.
+- CPU is the user and kernel time of all members for one request, until they are idle again. The load shares the cores
+  with the members, so the rate alone understates a difference.
+- A light gRPC client makes the puts and gets, and checks each status. All else uses etcd's Go client 3.4.
+- Two floors show what the machine allows. An "empty call" is gRPC's health check at dui: it passes the HTTP server, and
+  neither the store nor another member. "One sync" writes one value to a file that need not grow, and calls `fdatasync`.
+- A round trip applies only between the members. A process holds each packet, and takes some of the CPU time.
+- "Encrypted" means TLS for clients. Between members, etcd uses TLS, and dui its cluster key.
 """
 
 import argparse
@@ -30,15 +41,15 @@ def speeds(show: verdict.Show, arena: rivals.Arena, name: str) -> None:
         for operation in "put", "get":
             ours, theirs = loads.alternate([dui, etcd], verdict.scaled(case.rounds), loads.requests, case, operation)
             for quantity in ours:
-                show.figure(operation, f"{case.label}: {operation} {quantity}", loads.UNITS[quantity], ours[quantity],
+                show.figure(f"{case.label}: {operation} {quantity}", loads.UNITS[quantity], ours[quantity],
                             "etcd", theirs[quantity], AIMS.get((name, operation, quantity)))
             for quantity in "rate", "CPU":
-                show.figure(operation, f"{case.label}: empty call, {quantity}", loads.UNITS[quantity], empty[quantity])
+                show.figure(f"{case.label}: empty call, {quantity}", loads.UNITS[quantity], empty[quantity])
             if operation == "put":
-                show.figure(operation, f"{case.label}: one sync", "ms", syncs)
+                show.figure(f"{case.label}: one sync", "ms", syncs)
         ours, theirs = memory(dui), memory(etcd)
     for kind in ours:
-        show.figure("held", f"{case.label}: {kind}", "MiB", ours[kind], "etcd", theirs[kind])
+        show.figure(f"{case.label}: {kind}", "MiB", ours[kind], "etcd", theirs[kind])
     if name == "million":
         own, other = max(ours[scales.PSS]), max(theirs[scales.PSS])
         show.must(own <= other, f"{case.label}: PSS of {own:.0f} MiB; at most etcd's {other:.0f} MiB")
@@ -54,10 +65,10 @@ def delays(show: verdict.Show, arena: rivals.Arena) -> None:
         for where, is_at_leader in ("the leader", True), ("a follower", False):
             ours, theirs = loads.alternate([dui, etcd], ROUNDS, loads.events, is_at_leader)
             for quantity in ours:
-                show.figure("", f"put to watch event at {where}: {quantity}", "ms", ours[quantity],
+                show.figure(f"put to watch event at {where}: {quantity}", "ms", ours[quantity],
                             "etcd", theirs[quantity], EVENT_AIM)
         ours, theirs = loads.alternate([dui, etcd], ROUNDS, loads.leader_stop)
-        show.figure("", "SIGTERM of the leader: pause of puts", "ms", ours["pause"], "etcd", theirs["pause"], PAUSE_AIM)
+        show.figure("SIGTERM of the leader: pause of puts", "ms", ours["pause"], "etcd", theirs["pause"], PAUSE_AIM)
 
 
 def hold(show: verdict.Show, arena: rivals.Arena) -> None:
@@ -73,7 +84,7 @@ def hold(show: verdict.Show, arena: rivals.Arena) -> None:
             clients = arena.loader.start("hold", WATCHES, store.places)
             samples.append([percent(store) for _ in range(3)])
             clients.end()
-    show.figure("", f"1 member, {WATCHES:,} watches: CPU", "% of a core", samples[0], "etcd", samples[1], HOLD_AIM)
+    show.figure(f"1 member, {WATCHES:,} watches: CPU", "% of a core", samples[0], "etcd", samples[1], HOLD_AIM)
 
 
 OTHERS = {"delays": delays, "hold": hold}

@@ -254,7 +254,7 @@ def play(show: verdict.Show, arena: rivals.Arena, name: str, kind: type[Rival]) 
 
 
 def judge(show: verdict.Show, ours: Finding, theirs: Finding | None) -> None:
-    show.figure("strain" if ours.unit else "failures", ours.what, ours.unit, ours.samples,
+    show.figure(ours.what, ours.unit, ours.samples,
                 "etcd" if theirs else "", theirs.samples if theirs else ())
     median = statistics.median(ours.samples)
     said = f"{ours.what}: {median:.4g} {ours.unit}".strip() + (f" ({ours.note.strip('; ')})" if ours.note else "")

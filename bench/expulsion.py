@@ -64,11 +64,11 @@ def measure(show: verdict.Show, hosts: int) -> dict[str, list[float]]:
 def main(show: verdict.Show) -> None:
     few, many = measure(show, FEW), measure(show, MANY)
     what, peer = f"`dui expel` among {MANY} hosts", f"among {FEW}"
-    show.figure("start", f"{what}: CPU time for each host", "ms", [lab.ms(it) for it in many["CPU"]],
+    show.figure(f"{what}: CPU time for each host", "ms", [lab.ms(it) for it in many["CPU"]],
                 peer, [lab.ms(it) for it in few["CPU"]], aim=RATIO_MAX)
-    show.figure("start", f"{what}: done after", "s", many["seconds"], peer, few["seconds"])
+    show.figure(f"{what}: done after", "s", many["seconds"], peer, few["seconds"])
     for name in "datagrams", "streams", "bytes":
-        show.figure("", f"{what}: {name} for each host", name, many[name], peer, few[name])
+        show.figure(f"{what}: {name} for each host", name, many[name], peer, few[name])
 
 
 if __name__ == "__main__":

@@ -36,11 +36,11 @@ def main(show):
         is_kill = end == signal.SIGKILL
         # `etcd-speed` compares the pause at SIGTERM, on a disk.
         if is_kill:
-            show.judge(f"{what}, with etcd's client", ours[end], "ms", table="leader", peer="etcd", theirs=theirs[end],
+            show.judge(f"{what}, with etcd's client", ours[end], "ms", peer="etcd", theirs=theirs[end],
                        median_max=round(statistics.median(theirs[end]), 1))
-        show.figure("leader", f"{name} of the leader: failed puts, with etcd's client", "puts", ours_failed[end],
+        show.figure(f"{name} of the leader: failed puts, with etcd's client", "puts", ours_failed[end],
                     "etcd", theirs_failed[end])
-        show.judge(f"{what}, with dui's client", own[end], "ms", table="leader" if is_kill else "",
+        show.judge(f"{what}, with dui's client", own[end], "ms",
                    median_max=MEDIAN_MS[end], is_aim=not is_kill)
 
 

@@ -106,7 +106,7 @@ def compare(show: verdict.Show, what: str, few: int, things: str, prepare: Calla
         if any(waiters):
             show.must((large.waiters(), small.waiters()) == waiters, f"all {things} still wait")
     for quantity in UNITS if data else ["CPU"]:
-        show.figure("shared" if prepare is put else "services", f"{what}, {large.size:,} {things}: {quantity}",
+        show.figure(f"{what}, {large.size:,} {things}: {quantity}",
                     UNITS[quantity], [it[large][quantity] for it in rounds],
                     f"{few} {things}", [it[small][quantity] for it in rounds], AIM)
 

@@ -1,4 +1,9 @@
-"""What an idle node costs: workers beside Serf, and managers beside etcd."""
+"""What an idle node costs: workers beside Serf, and managers beside etcd.
+
+After a rest of 15 s, workers are measured for 30 s, and managers for 10 s. Three of the 100 nodes are managers, which
+count only in the traffic. The cluster without managers has a key file. PSS adds the pages of files to the anonymous
+memory, divided among the processes that share them. So a node that is alone on its host has a higher PSS.
+"""
 
 import os
 import pathlib
@@ -27,7 +32,7 @@ def main(show: verdict.Show) -> None:
     uncounted = uncounted_bytes()
     managers(show, uncounted)
     workers(show, uncounted)
-    show.figure("memory", "the binary, as it was measured", "MB", [os.path.getsize(show.binary) / 1e6],
+    show.figure("the binary, as it was measured", "MB", [os.path.getsize(show.binary) / 1e6],
                 "etcd", [os.path.getsize(etcd) / 1e6])
 
 
@@ -40,7 +45,7 @@ def managers(show: verdict.Show, uncounted: int) -> None:
         costs.append(idle([member.pid for member in store.members], WINDOW_S / 3, uncounted))
         store.end()
     for what, unit in UNITS.items():
-        show.figure("memory", f"an idle manager of 3: {what}", unit, costs[0][what], "etcd", costs[1][what])
+        show.figure(f"an idle manager of 3: {what}", unit, costs[0][what], "etcd", costs[1][what])
     most = max(costs[0][scales.ANONYMOUS])
     show.must(most <= MANAGER_MIB_MAX, f"an idle manager: {most:.1f} MiB anonymous; at most {MANAGER_MIB_MAX}")
 
@@ -62,9 +67,9 @@ def workers(show: verdict.Show, uncounted: int) -> None:
     theirs = idle([agent.pid for agent in agents.live.values()], WINDOW_S, uncounted)
     for what, unit in UNITS.items():
         samples = joined[what] if what == TRAFFIC else joined[what][MANAGERS:]
-        show.figure("memory", f"an idle worker of {WORKERS}: {what}", unit, samples, "Serf", theirs[what])
+        show.figure(f"an idle worker of {WORKERS}: {what}", unit, samples, "Serf", theirs[what])
     for what, unit in UNITS.items():
-        show.figure("memory", f"the same without managers: {what}", unit, ours[what], "Serf", theirs[what])
+        show.figure(f"the same without managers: {what}", unit, ours[what], "Serf", theirs[what])
     for what, value, most in ((scales.ANONYMOUS, max(ours[scales.ANONYMOUS]), ANONYMOUS_MIB_MAX),
                               (CPU, statistics.mean(ours[CPU]), CPU_PERCENT_MAX),
                               (TRAFFIC, ours[TRAFFIC][0], BYTES_PER_S_MAX)):

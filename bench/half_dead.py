@@ -76,7 +76,7 @@ def main(show: verdict.Show) -> None:
     etcd = stores.EtcdOnHosts(show, hosts[4:], show.dir / "etcd")
     for row in FAULTS:
         ours = [of_dui(show, ward, row) for _ in range(verdict.scaled(3))]
-        show.figure("strain", f"pause of writes: {row}", "s", ours, "etcd", [of_etcd(etcd, row)])
+        show.figure(f"pause of writes: {row}", "s", ours, "etcd", [of_etcd(etcd, row)])
 
 
 if __name__ == "__main__":

@@ -31,7 +31,7 @@ def main(show):
     lab.need("gcc", "install gcc")
     image = docker("image", "inspect", "--format", "{{.Id}}", "dui")
     size_mb = int(docker("image", "inspect", "--format", "{{.Size}}", image)) / 1e6
-    show.figure("containers", "the size of the image", "MB", [size_mb])
+    show.figure("the size of the image", "MB", [size_mb])
     first, second = rebuilt(show, 1), rebuilt(show, 2)
     show.must(first[0] != second[0] and first[1] == second[1],
               f"two builds without a cache: Docker gives {first[0][7:19]} and {second[0][7:19]}, "
@@ -48,7 +48,7 @@ def main(show):
     finally:
         subprocess.run(["docker", "network", "rm", network], capture_output=True)
         subprocess.run(["docker", "image", "rm", "--force", empty], capture_output=True)
-    show.figure("containers", "from `docker run` to the first answer", "ms", ours, "an empty container", theirs)
+    show.figure("from `docker run` to the first answer", "ms", ours, "an empty container", theirs)
     beyond = statistics.median(ours) - statistics.median(theirs)
     show.must(beyond <= READY_MS, f"an answer {beyond:.1f} ms beyond an empty container's start, limit {READY_MS} ms")
 

@@ -56,7 +56,7 @@ def main(show: verdict.Show) -> None:
         pairs = [[sample(show, host, workers, lines) for lines in (None, files)] for _ in range(SAMPLES)]
         ours, plain = zip(*pairs, strict=True)
         what = "`dui join`: " + ("a worker is ready" if workers == 1 else f"{workers} workers at once are ready")
-        show.figure("start", what, "ms", ours, "dui with key files", plain)
+        show.figure(what, "ms", ours, "dui with key files", plain)
         show.aim(max(ours) < aim_ms, f"{what}: worst {max(ours):.0f} ms; aim {aim_ms} ms")
 
 

@@ -57,10 +57,10 @@ def main(show):
         back(cluster, node)
         lab.pause(chance.uniform(0.5, 1.5))
     show.judge("kill -9 of the leader: every node knows the next one", killed, "ms",
-               median_max=KILL_MEDIAN_MS, table="leader")
-    show.judge("SIGTERM of the leader: every node knows the next one", known, "ms", table="leader")
+               median_max=KILL_MEDIAN_MS)
+    show.judge("SIGTERM of the leader: every node knows the next one", known, "ms")
     show.judge("SIGTERM of the leader: the time without one", stopped, "ms",
-               worst_max=TERM_WORST_MS, table="leader")
+               worst_max=TERM_WORST_MS)
     cluster.confirm(show)
 
 

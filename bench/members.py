@@ -1,7 +1,8 @@
 """How soon the last node learns of a crash, a leave, a silent host, an event or a write, beside Serf.
 
 A new worker replaces each one that ends. A silent host is a stopped process whose address
-a firewall drops, so the others get no FIN, RST or ICMP message.
+a firewall drops, so the others get no FIN, RST or ICMP message. The data directories are in
+memory, and the watches on loopback have no TLS.
 """
 
 import random
@@ -34,7 +35,7 @@ def main(show: verdict.Show) -> None:
         for change, samples in changes.items():
             other = theirs.get(change, []) if size == NODES else []
             show.judge(f"{size} nodes: {change}", samples, "ms", MEDIAN_MS_MAX.get(change), WORST_MS_MAX.get(change),
-                       table="members", peer="Serf" if other else "", theirs=other)
+                       peer="Serf" if other else "", theirs=other)
 
 
 def with_dui(show: verdict.Show, size: int) -> dict[str, list[float]]:

@@ -40,7 +40,7 @@ def main(show):
         voting = [number for number in range(len(dui.places)) if number != old]
         starts = [start_again(show, dui, number) for _ in range(STARTS_EACH) for number in voting]
         show.judge(f"a manager has its {KEYS:,} consistent entries again after kill -9", starts, "s",
-                   worst_max=START_S_MAX, table="start")
+                   worst_max=START_S_MAX)
     finally:
         show.end_processes()
         shutil.rmtree(disk, ignore_errors=True)
@@ -68,7 +68,7 @@ def catch_up(show, dui, loader):
         show.say(f"     {what}: {told['puts']:,} puts, p99 {told['p99_ms']:.1f} ms, slowest {told['max_ms']:.1f} ms, "
                  f"{told['failed']} failed {told['first']}")
     show.judge(f"a new voter gets {KEYS:,} consistent entries, while clients put", [took], "s",
-               worst_max=CATCH_UP_S_MAX, table="start")
+               worst_max=CATCH_UP_S_MAX)
     times = meanwhile["p99_ms"] / before["p99_ms"]
     show.must(times <= P99_TIMES_MAX, f"the p99 of puts is {times:.1f} times that before; limit {P99_TIMES_MAX}")
     show.must(meanwhile["max_ms"] <= PUT_MS_MAX and not meanwhile["failed"],

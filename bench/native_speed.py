@@ -1,6 +1,14 @@
 """A cluster of `dui init` beside etcd, NATS and ZooKeeper, each through its Go client; what a worker and TLS cost.
 
-docs/benchmarks.md states the method. The aims are shown, and do not decide the verdict.
+- Each client has its own connection, 16 keys and one request in flight. The load runs on one thread. Clients of dui
+  and NATS send a token. The key-value bucket of NATS has three replicas.
+- A sample lasts 1 s, on open connections. The stores take turns, after 30 s of load for Java's compiler. "CPU" is the
+  time of all nodes for one call, and "all CPU" includes the client.
+- For a linearizable get, ZooKeeper's client calls `sync` first. A stale get reads one member's copy.
+- Locks use each client's own recipe. etcd and ZooKeeper keep one session, while dui creates a lease for each lock.
+- For syncs of 5 ms, `strace` delays each sync of other clusters, and stops at no other call.
+- The pause lasts from the kill until the first put of 8 clients at the other members.
+- An "open" cluster has no TLS, no tokens and no cluster key.
 """
 
 import contextlib
@@ -52,17 +60,15 @@ ON_CLOUD_DISKS = [
 
 def compare(show: verdict.Show, entrants: list[Entrant], what: str, found: list[loads.Series],
             aims: dict[str, float]) -> None:
-    """Each quantity stands beside the peer that is best at it. An aim is about NATS and ZooKeeper."""
+    """Each quantity beside each peer, the best one first. An aim is about the better of NATS and ZooKeeper."""
     ours, *others = found
     for quantity, samples in ours.items():
         peers = {it.name: series[quantity] for it, series in zip(entrants[1:], others, strict=True)}
         order = sorted(peers, key=lambda it: statistics.median(peers[it]), reverse=quantity == "rate")
         rival = next(it for it in order if it != "etcd")
         for peer in order:
-            aim = aims.get(quantity) if peer == rival else None
-            is_shown = aim or peer == order[0] and quantity != "all CPU"
-            show.figure("natives" if is_shown else "", f"{what} {quantity}", UNITS[quantity], samples, peer,
-                        peers[peer], aim)
+            show.figure(f"{what} {quantity}", UNITS[quantity], samples, peer, peers[peer],
+                        aims.get(quantity) if peer == rival else None)
 
 
 def speeds(show: verdict.Show, entrants: list[Entrant], rows: list[Row]) -> None:
@@ -102,7 +108,7 @@ def callers(show: verdict.Show, it: Entrant) -> None:
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)) for count in (CLIENTS, 1)]
             loads.alternate(both, 1, sample)
             many, one = loads.alternate(both, ROUNDS, sample)
-        show.figure("callers", f"{name}: CPU of a put among 64", "µs", many["CPU"], "alone", one["CPU"], 1)
+        show.figure(f"{name}: CPU of a put among 64", "µs", many["CPU"], "alone", one["CPU"], 1)
 
 
 def proves_syncs(show: verdict.Show, it: Entrant) -> None:
@@ -152,7 +158,7 @@ def ways(show: verdict.Show, protected: Entrant, plain: Entrant) -> None:
     base, *others = loads.alternate([(plain, False), *named.values()], verdict.scaled(5), sample)
     for (name, way), series in zip(named.items(), others, strict=True):
         for operation, aim in WORKER_AIMS.items():
-            show.figure("ways", f"{name}: {operation} CPU", "µs", series[operation], "open, at the leader",
+            show.figure(f"{name}: {operation} CPU", "µs", series[operation], "open, at the leader",
                         base[operation], aim if way == (protected, True) else None)
 
 

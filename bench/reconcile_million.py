@@ -38,8 +38,8 @@ def main(show):
     apart = [meet(show, cluster, number, EACH) for number in range(SAMPLES)]
     what = f"two nodes meet, and {2 * EACH} of {COUNT:,} entries differ"
     show.judge(f"{what}: time until they are equal", [lab.ms(equal_s) for equal_s, _ in apart], "ms",
-               worst_max=1_000 * EQUAL_S_MAX, table="shared")
-    show.judge(f"{what}: traffic", [spent for _, spent in apart], "bytes", worst_max=BYTES_MAX, table="shared")
+               worst_max=1_000 * EQUAL_S_MAX)
+    show.judge(f"{what}: traffic", [spent for _, spent in apart], "bytes", worst_max=BYTES_MAX)
     meet(show, cluster, SAMPLES, 0)
 
     before, probes = bytes_on_cable(hosts[0]), 2 * REST_S

@@ -2,6 +2,11 @@
 
 Both catalogs run at the same time, and take their samples in turn. The instance that dies and the DNS that is asked
 are at two different followers. Another instance stays healthy, so no error and no empty answer passes for the change.
+
+Both encrypt their gossip, and have their data in memory. Consul has its default settings, so a follower answers DNS
+from its own state, without a cache. `--dns-rate` is raised, because Consul has no such limit. dui leaves out the
+instance of a silent host when its node is suspect, and Consul when it has failed. Memory is the resident set, most of
+which is pages of the binary.
 """
 
 import os
@@ -35,7 +40,7 @@ def main(show: verdict.Show) -> None:
 def beside_consul(show: verdict.Show, both: Sequence[Catalog]) -> None:
     def compare(what: str, unit: str, samples: Sequence[Sequence[float]], aim: float | None = None) -> None:
         ours, theirs = zip(*samples, strict=True)
-        show.figure("services", what, unit, ours, "Consul", theirs, aim)
+        show.figure(what, unit, ours, "Consul", theirs, aim)
 
     def in_turn(count: int, sample: Callable[[Catalog, int], float]) -> list[list[float]]:
         return [[sample(catalog, turn) for catalog in both] for turn in range(count)]
@@ -143,7 +148,7 @@ def by_size(show: verdict.Show) -> None:
     catalog_cost.count_peer_bytes()
     few, many = (catalog_cost.Site(show, per_node).measure() for per_node in (FEW, MANY))
     for (change, quantity), (unit, samples) in many.items():
-        show.figure("services", f"{MANY * catalog_cost.NODES:,} instances, {change}: {quantity}", unit, samples,
+        show.figure(f"{MANY * catalog_cost.NODES:,} instances, {change}: {quantity}", unit, samples,
                     f"{FEW * catalog_cost.NODES:,} instances", few[change, quantity][1],
                     None if change == catalog_cost.IDLE else COST_AIM)
 

@@ -53,7 +53,7 @@ def main(show: verdict.Show) -> None:
     sites = Site(show, 1, *flags), Site(show, 2)
     for ending in signal.SIGKILL, signal.SIGTERM:
         signed, plain = zip(*([site.replace_leader(ending) for site in sites] for _ in range(SAMPLES)), strict=True)
-        show.figure("leader", f"{ending.name} of the leader, with the managers' key: from the signal until all know "
+        show.figure(f"{ending.name} of the leader, with the managers' key: from the signal until all know "
                     "the next one", "ms", signed, "dui without the key", plain)
     for site in sites:
         site.cluster.confirm(show)

@@ -1,4 +1,7 @@
-"""The time from the start of a process to its first answer, beside Serf and etcd, and until a cluster is whole."""
+"""The time from the start of a process to its first answer, beside Serf and etcd, and until a cluster is whole.
+
+A failed request is repeated after 0.5 ms. A new member of etcd waits for an election timeout before its first put.
+"""
 
 import contextlib
 import http.client
@@ -23,16 +26,16 @@ def main(show: verdict.Show) -> None:
     show.binary = lab.binary()
     lab.enter_namespace()
     ours, theirs = zip(*((worker(show), agent(show)) for _ in range(SAMPLES)), strict=True)
-    show.figure("start", "a worker answers its first request", "ms", ours, "Serf", theirs)
+    show.figure("a worker answers its first request", "ms", ours, "Serf", theirs)
     ours, theirs = zip(*((store(show, stores.DuiWithKeyFiles), store(show, stores.Etcd)) for _ in range(SAMPLES)),
                        strict=True)
-    show.figure("start", "a new manager commits its first put to disk", "ms", ours, "etcd", theirs)
+    show.figure("a new manager commits its first put to disk", "ms", ours, "etcd", theirs)
     show.judge("`dui up`: all 3 nodes name the leader", [up(show) for _ in range(SAMPLES)], "ms",
-               worst_max=UP_MS_MAX, table="start")
+               worst_max=UP_MS_MAX)
     show.judge(f"{TERMINALS} nodes without flags: all see all, after the last start",
-               [terminals(show) for _ in range(SAMPLES)], "ms", median_max=TERMINALS_MS_MAX, table="start")
+               [terminals(show) for _ in range(SAMPLES)], "ms", median_max=TERMINALS_MS_MAX)
     show.judge(f"{WORKERS} workers join one node: all see all, after the last start",
-               [storm(show) for _ in range(SAMPLES)], "ms", median_max=STORM_MS_MAX, table="start")
+               [storm(show) for _ in range(SAMPLES)], "ms", median_max=STORM_MS_MAX)
 
 
 def first_answer_ms(process: nodes.Process, answers: Callable[[], object]) -> float:

@@ -1,6 +1,20 @@
 """How soon the successor's work begins after `kill -9` of a lock's holder, beside etcd, ZooKeeper and Consul.
 
-docs/benchmarks.md states the method. The aim is shown, and does not decide the verdict.
+Each store has three members on loopback, and the replicas use each pair of them in turn. The kills are spread over the
+time between two renewals. dui is a cluster of `dui init`. It has TLS and its data on a disk, as etcd and ZooKeeper do.
+Consul has no TLS, and its data is in memory. Samples that wait for a timer run at the same time. Those of tied leases
+run one by one, after the peers have ended.
+
+The recipes, and the sources of their timeouts:
+
+- dui, `Lead`: the default ttl of 10 s. Without a tie, the shortest: 2 s.
+- etcd, `concurrency.Election`: 2 s is the shortest ttl that it grants with its defaults, which its page "Tuning"
+  recommends for a local network. 1 s is the shortest at all, with that page's example `--election-timeout=500`.
+- ZooKeeper, the `Lock` of go-zookeeper: 4 s are two ticks, the minimum in its "Programmer's Guide". A tick has the 2 s
+  of its sample configuration; a shorter one is possible.
+- Consul, a session without lock-delay, and `?acquire`: 10 s is the lowest `session_ttl_min` that its manual recommends,
+  and it waits for twice the ttl. A second is the shortest interval of a TCP check that its agent accepts. One failed
+  check also takes the lock from a living holder.
 """
 
 import concurrent.futures
@@ -128,8 +142,8 @@ def main(show: verdict.Show) -> None:
             show.end_processes()
     show.must(max(ours) < lab.ms(tied.ttl_s / 2), f"no successor waits for a tied ttl: at most {max(ours):.1f} ms")
     for peer, samples in theirs.items():
-        show.figure("successor", WHAT, "ms", ours, peer, samples, AIM)
-    show.figure("successor", "the same without a tie, ttl 2 s", "ms", untied)
+        show.figure(WHAT, "ms", ours, peer, samples, AIM)
+    show.figure("the same without a tie, ttl 2 s", "ms", untied)
 
 
 if __name__ == "__main__":

@@ -25,8 +25,7 @@ def main(show):
             samples.append(deployed())
             show.say(f"     {number}: a leader after {samples[-1]:.1f} s")
         net.sh(SCRIPTS / "remove-docker-stack.sh", "--all")
-    show.judge("a Swarm of one host: from create-docker-stack.sh to a leader", samples, "s", worst_max=LEADER_S,
-               table="containers")
+    show.judge("a Swarm of one host: from create-docker-stack.sh to a leader", samples, "s", worst_max=LEADER_S)
 
 
 def deployed():

@@ -67,7 +67,7 @@ def main(show: verdict.Show) -> None:
                 for samples, measure in ((user, puts_of_the_user), (plain, puts))[::-1 if number % 2 else 1]:
                     samples.append(measure(store, at))
             for quantity, aim in ("rate", AIM), ("CPU", None):
-                show.figure("", f"puts of a user {where}: {quantity}", loads.UNITS[quantity],
+                show.figure(f"puts of a user {where}: {quantity}", loads.UNITS[quantity],
                             [sample[quantity] for sample in user], "dui without auth",
                             [sample[quantity] for sample in plain], aim)
     for figure in show.figures:

@@ -106,7 +106,7 @@ def judge(show, runs, theirs):
     show.must(not broken, f"{len(broken)} cases fail on etcd unexpectedly" + lab.listed(broken))
     show.must(len(having(SKIPPED, ours)) <= SKIPS_MAX, f"dui: {go_suites.summary(ours)}; {SKIPS_MAX} may be skipped")
     for outcome, word in go_suites.WORDS.items():
-        show.figure("suites", f"end-to-end tests of etcd 3.5.16, {word}", "cases", [len(having(outcome, ours))])
+        show.figure(f"end-to-end tests of etcd 3.5.16, {word}", "cases", [len(having(outcome, ours))])
 
 
 if __name__ == "__main__":

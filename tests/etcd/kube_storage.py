@@ -32,7 +32,7 @@ def main(show):
     show.binary = lab.binary()
     lab.enter_namespace()
     passes = {store: passing(show, store) for store in ("etcd", "dui")}
-    show.figure("suites", "storage tests of Kubernetes 1.20", "tests", [passes["dui"]], "etcd", [passes["etcd"]])
+    show.figure("storage tests of Kubernetes 1.20", "tests", [passes["dui"]], "etcd", [passes["etcd"]])
 
 
 def passing(show, store):

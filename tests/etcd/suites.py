@@ -47,7 +47,7 @@ def compare(show, suite):
         show.say(f"     {suite.name}: {test}: etcd {'passes' if test in expected else 'fails'}, "
                  f"dui {'passes' if test in passing else 'FAILS'}")
     missing = sorted(expected - passing - suite.without)
-    show.figure("suites", suite.name.replace("==", " "), "tests", [len(passing)], "etcd", [len(expected)])
+    show.figure(suite.name.replace("==", " "), "tests", [len(passing)], "etcd", [len(expected)])
     show.must(len(passing) == suite.count, f"{suite.name}: {len(passing)} tests pass on dui; expected {suite.count}")
     show.must(expected and not missing, f"{suite.name}: of {len(expected)} tests that pass on etcd, {len(missing)} "
               "fail on dui and are no known difference" + lab.listed(missing))

@@ -12,6 +12,8 @@ import typing
 from collections.abc import Sequence
 
 HOLDS, FALLS_SHORT, TRIAL = "holds", "falls short", "only a trial"
+#: The folder of the repository that has the published results.
+RESULTS = "bench/results"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -28,9 +30,8 @@ class Samples:
 
 @dataclasses.dataclass(frozen=True)
 class Figure:
-    """A quantity of dui, and perhaps of a peer. `table` names its place in docs/benchmarks.md."""
+    """A quantity of dui, and perhaps of a peer."""
 
-    table: str
     what: str
     unit: str
     ours: Samples
@@ -85,9 +86,13 @@ class Result:
     misses: list[str] = dataclasses.field(default_factory=list)
     #: The version in the checkout. A simulation has no binary that would print it.
     release: str = ""
+    #: The commit that the binary under test is made from, or that it would be made from.
+    commit: str = ""
+    seconds: int = 0
 
-    def is_of(self, version: str) -> bool:
-        return version in ([it.split()[1] for it in self.versions] or [self.release])
+    @property
+    def binary(self) -> str:
+        return f"dui {self.release} ({self.commit})"
 
     @property
     def verdict(self) -> str:

@@ -2,18 +2,21 @@
 
 import ast
 import contextlib
+import dataclasses
 import importlib
 import inspect
 import io
+import os
 import pathlib
 import re
+import signal
 import tempfile
 import unittest
 from unittest import mock
 
-from tests.harness import runner
+from tests.harness import plan, runner, verdict
 from tests.harness.lab import REPO, out
-from tests.harness.result import Result
+from tests.harness.result import RESULTS, Result
 from tests.security import fuzz
 from tests.simulation import bootstrap, towns
 
@@ -40,11 +43,17 @@ class Programs(unittest.TestCase):
             names = re.findall(r'(?:verdict|cases)\.run\(\s*"(.+?)"', SOURCES[REPO / program.path])
             self.assertEqual(names, [program.name])
 
-    def test_those_of_a_release_exist_and_are_documented(self) -> None:
-        section = (REPO / "tests/README.md").read_text().partition("## Before a release")[2].partition("\n## ")[0]
-        for name in runner.RELEASE:
-            self.assertTrue(runner.named(name, PROGRAMS), name)
-            self.assertIn(f"`{name}`", section)
+    def test_the_plan_names_only_programs(self):
+        self.assertEqual((plan.ALONE | plan.DOCKER) - {program.name for program in PROGRAMS}, set())
+
+    def test_the_readme_has_each_program_once_and_in_its_part(self):
+        tests = (REPO / "tests/README.md").read_text()
+        release, _, soak = tests.partition("### Only in `make soak`")
+        names = {kind: {it.name for it in runner.discover(REPO, folder)} for kind, folder in runner.FOLDERS.items()}
+        for part, wanted in (release, names["soak"] - plan.SOAK_ONLY), (soak, plan.SOAK_ONLY):
+            self.assertCountEqual(re.findall(r"(?m)^\| \[\w+/\*\*(.+?)\*\*", part), wanted)
+        cells = "".join(re.findall(r"(?m)^\| `[a-z].*?\|", (REPO / "bench/README.md").read_text()))
+        self.assertCountEqual(re.findall("`(.+?)`", cells), names["bench"])
 
     def test_no_two_have_one_name(self):
         names = [program.name for program in PROGRAMS]
@@ -105,11 +114,44 @@ class Runner(unittest.TestCase):
         self.says("soak b/", 1, "unable.*0 of 1 hold")
         self.says("bench", 0, "quick.*1 of 1 hold")
 
-    def test_a_release_runs_its_own_programs_and_skips_none(self) -> None:
-        with mock.patch.object(runner, "RELEASE", ("good-one", "b/")):
+    def test_a_release_runs_each_test_that_is_not_kept_for_soak(self):
+        with mock.patch.object(plan, "SOAK_ONLY", {"bad"}):
             self.says("release", 1, "good-one +holds.*unable +CANNOT RUN.*1 of 2 hold")
-        with mock.patch.object(runner, "RELEASE", ("good-one", "renamed")):
-            self.says("release", 2, "no program 'renamed'")
+
+    def test_it_leaves_out_only_what_has_held_with_this_binary(self):
+        (self.root / RESULTS).mkdir()
+        held = Result("bad", "", "", "", [], "", {}, [], 1, [], [], [], commit="abc", seconds=7)
+        held.write(self.root / RESULTS)
+        for commit, command, outcome in [("abc", "soak", "held before +7 s"), ("abc", "soak bad", "FALLS SHORT"),
+                                         ("def", "soak", "FALLS SHORT")]:
+            with mock.patch.object(verdict, "commit", return_value=commit):
+                self.says(command, 1, f"bad +{outcome}")
+        for change in {"failures": ["lost"]}, {"trials": ["short"]}, {"commit": "abc+"}, {"commit": ""}:
+            later = dataclasses.replace(held, **change)
+            later.write(out())
+            with mock.patch.object(verdict, "commit", return_value=later.commit):
+                self.says("soak", 1, "bad +FALLS SHORT")
+
+    def test_programs_share_the_machine_only_as_the_plan_allows(self):
+        def fits(*names):
+            first, *others = (next(it for it in PROGRAMS if it.name == name) for name in names)
+            return runner.fits(first, others)
+
+        self.assertTrue(fits("members") and fits("busy-cpus") and fits("compose", "news", "clocks"))
+        for names in [("members", "news"), ("news", "busy-cpus"), ("compose", "matrix"),
+                      ("news", *["clocks"] * plan.AT_ONCE)]:
+            self.assertFalse(fits(*names), names)
+
+    def test_an_interrupt_ends_each_program_that_runs(self):
+        os.mkfifo(pipe := self.root / "started")
+        program = ('import os, pathlib, signal, verdict\nif __name__ == "__main__":\n'
+                   f'    pipe = pathlib.Path("{pipe}")\n    {{}}\n    verdict.run(signal.pause())\n')
+        (self.root / "tests/a/bad.py").write_text(program.format("pipe.write_text('')"))
+        (self.root / "tests/a/good_one.py").write_text(
+            program.format("pipe.read_text(); os.kill(os.getppid(), signal.SIGUSR1)"))
+        self.addCleanup(signal.signal, signal.SIGUSR1, signal.signal(signal.SIGUSR1, signal.default_int_handler))
+        self.says("soak a/", 1, "interrupted.*0 of 2 hold")
+        self.assertRaises(ChildProcessError, os.wait)
 
     def test_an_unknown_name_gives_the_list_before_anything_runs(self):
         self.says("soak good-one nonsense", 2, "^a/ +bad.*unable.*no program 'nonsense'")

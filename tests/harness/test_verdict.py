@@ -38,6 +38,7 @@ class Verdict(unittest.TestCase):
     def test_a_result_names_what_the_binary_and_the_peer_print(self):
         result = self.play(f"verdict.peer('other', 'echo', 'Other 1.2'); {PASS}", 0)
         self.assertEqual((result.versions, result.peers), (["dui 0.2.0 (3f2a9c0d5e6b+)"], {"other": "Other 1.2"}))
+        self.assertEqual(result.commit, "3f2a9c0d5e6b+")
         self.assertEqual((result.verdict, result.checks, result.figures[0].ours), ("holds", 1, Samples(2, 1, 9, 3)))
 
     def test_an_empty_run_a_missed_limit_and_a_crash_fall_short(self):
@@ -49,7 +50,7 @@ class Verdict(unittest.TestCase):
     def test_a_missed_aim_is_recorded_and_fails_nothing(self) -> None:
         result = self.play("show.aim(True, 'small'); show.aim(False, 'slow'); "
                            "show.judge('time', [3], 'ms', worst_max=2, is_aim=True); "
-                           "show.figure('', 'rate', '/s', [1], 'etcd', [2], aim=1)", 0)
+                           "show.figure('rate', '/s', [1], 'etcd', [2], aim=1)", 0)
         self.assertEqual([miss.partition(":")[0] for miss in result.misses], ["slow", "time", "rate"])
         self.assertRegex(self.file.with_suffix(".txt").read_text(), "(?s)MISS slow.*holds; missed aims: 3")
 

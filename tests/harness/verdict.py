@@ -8,12 +8,14 @@ import datetime
 import functools
 import os
 import pathlib
+import re
 import shlex
 import shutil
 import signal
 import statistics
 import subprocess
 import sys
+import time
 import traceback
 from collections.abc import Sequence
 
@@ -42,6 +44,8 @@ class Show(Stage):
         self.misses = []
         self.figures = []
         self.checkout = checkout()
+        self.commit = commit()
+        self.began = time.monotonic()
         # If this run is killed, the result of an earlier run must not pass for its own.
         (out() / f"{name}.json").unlink(missing_ok=True)
         self._file = open(out() / f"{name}.txt", "w", encoding="utf-8")
@@ -95,22 +99,22 @@ class Show(Stage):
             tests.wait()
         self.must(tests.returncode == 0, what)
 
-    def figure(self, table: str, what: str, unit: str, ours: Sequence[float],
+    def figure(self, what: str, unit: str, ours: Sequence[float],
                peer: str = "", theirs: Sequence[float] = (), aim: float | None = None) -> None:
-        """Prints the samples of dui and of a peer, and records them for a table of docs/benchmarks.md."""
+        """Prints the samples of dui and of a peer, and records them. bench/tables.py selects those for the manual."""
         for label, samples in ((what, ours), (f"{what}: {peer}", theirs)):
             if samples:
                 self.say(f"     {label}: " + " ".join(f"{sample:,.2f}" for sample in samples) + f" {unit}")
-        figure = Figure(table, what, unit, Samples.of(ours), peer, Samples.of(theirs) if peer else None, aim)
+        figure = Figure(what, unit, Samples.of(ours), peer, Samples.of(theirs) if peer else None, aim)
         self.figures.append(figure)
         if figure.meets_aim is not None:
             self.aim(figure.meets_aim, f"{what}: {figure.ratio:g} times that of {peer}; aim {aim:g}")
 
-    def judge(self, what, samples, unit, median_max=None, worst_max=None, table="", peer="", theirs=(), is_aim=False):
+    def judge(self, what, samples, unit, median_max=None, worst_max=None, peer="", theirs=(), is_aim=False):
         """Records a figure. Checks that the median and the largest sample
         are within their limits. With `is_aim`, these are aims.
         """
-        self.figure(table, what, unit, samples, peer, theirs)
+        self.figure(what, unit, samples, peer, theirs)
         median, worst = statistics.median(samples), max(samples)
         summary = f"{what}: median {median:.1f}, worst {worst:.1f} {unit} of {len(samples)}"
         check, bound = (self.aim, "aim") if is_aim else (self.must, "limit")
@@ -145,7 +149,8 @@ class Show(Stage):
             name=self.name, command=shlex.join([*map("=".join, _variables.items()), *command]),
             date=datetime.date.today().isoformat(), hardware=hardware(), versions=list(dict.fromkeys(_versions)),
             checkout=self.checkout, peers=_peers, conditions=self.limits, checks=self.checks, failures=failures,
-            trials=_trials, figures=self.figures, misses=self.misses, release=release())
+            trials=_trials, figures=self.figures, misses=self.misses, release=release(), commit=self.commit,
+            seconds=round(time.monotonic() - self.began))
 
     def end(self):
         """Ends every process of the show. Keeps the logs only if the show has failed."""
@@ -237,3 +242,11 @@ def checkout() -> str:
     """The commit of this repository, with a + if files differ from it."""
     describe = ["git", "describe", "--always", "--abbrev=12", "--exclude=*", "--dirty=+"]
     return subprocess.run(describe, cwd=REPO, capture_output=True, text=True).stdout.strip() or "unknown"
+
+
+def commit() -> str:
+    """The commit that the binary under test is made from, also if it is not built yet. Empty if it is unknown."""
+    if shutil.which(given := os.environ.get("DUI_BIN", "")):
+        named = re.search(r"\((.+)\)", subprocess.check_output([given, "--version"], text=True))
+        return named[1] if named else ""
+    return subprocess.check_output([REPO / "xtask/commit"], text=True).strip()

@@ -73,7 +73,7 @@ class Scene:
         self.figure(f"{when}: memory of each manager", "MiB", [memory_mib(it.process.pid) for it in managers])
 
     def figure(self, what: str, unit: str, samples: list[float]) -> None:
-        self.show.figure("", what, unit, samples)
+        self.show.figure(what, unit, samples)
 
     def stop(self, node: nodes.Node, number: int) -> None:
         self.cluster.gone(node)

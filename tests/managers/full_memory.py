@@ -131,7 +131,7 @@ class Managers(stores.Dui):
         of_leader = peaks.pop(leader)
         for role, mib in ("the leader", of_leader), ("a follower", max(peaks.values())):
             what, quotas = f"{name}: peak anonymous memory of {role}", mib / self.quota_mib
-            self.show.figure("", what, "× the quota", [quotas])
+            self.show.figure(what, "× the quota", [quotas])
             self.show.aim(quotas <= QUOTAS, f"{what}: {quotas:.2f} × the quota; aim {QUOTAS}")
 
 

@@ -43,7 +43,7 @@ def main(show):
         show.say(f"     {measure}: " + " ".join(f"{it[measure]:.4g}" for it in samples))
         show.must(growth <= GROWTH_MAX, f"{statistics.median(last):.4g} {unit} in the last third, "
                                         f"{growth:.2f} times those of the middle third")
-    show.figure("dashboard", f"the page's JavaScript heap in the last third of {MINUTES:g} minutes", "MiB",
+    show.figure(f"the page's JavaScript heap in the last third of {MINUTES:g} minutes", "MiB",
                 [it["heap_mib"] for it in samples[-third:]])
     show.must(not tab.faults(), "the page has no error" + nodes.listed(tab.faults()))
 
