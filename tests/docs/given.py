@@ -122,4 +122,4 @@ AUTHORITY = [
 GIVEN = {"keys": KEYS, "clusters": CLUSTERS, "etcd": ETCD, "etcd-alone": ETCD_ALONE, "lost-managers": LOST_MANAGERS,
          "authority": AUTHORITY, "consul": CONSUL, "one-manager": ONE_MANAGER, "protected": PROTECTED,
          "protected-with-client": PROTECTED_WITH_CLIENT, "backup": BACKUP, "entries": ENTRIES,
-         "key-files": KEY_FILES}
+         "key-files": KEY_FILES, "new-hosts": []}
