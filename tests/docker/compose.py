@@ -94,7 +94,7 @@ def scales(show, project):
 
 
 def changes_key(show, project):
-    """The three steps of docs/security.md. After them, the roll starts nodes with the new key alone."""
+    """The three steps of docs/key-files.md. After them, the roll starts nodes with the new key alone."""
     town, file = Found(show, project.containers()), show.dir / "secrets/cluster.key"
     old, new = file.read_text(), docker("run", "--rm", "--network", "none", "dui", "keys", "generate") + "\n"
     for step, keys in enumerate([old + new, new + old, new], 1):

@@ -1,7 +1,7 @@
 """The cluster key of ten nodes changes during writes. One node is cut off, and another
 one does not run.
 
-The show follows docs/security.md. It adds the new key to each key file, makes it the
+The show follows docs/key-files.md. It adds the new key to each key file, makes it the
 first one, and removes the old key. Before each of the last two steps, it waits until
 every node reports that the step is safe. The nodes get their files one after another,
 in random order. Every second node also gets SIGHUP. The others notice the new file by
