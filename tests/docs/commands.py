@@ -33,6 +33,9 @@ words. An HTTP error lets curl fail. xtask/src/links.rs checks the links.
 
 For `dui1.MANAGER…`, `dui1.WORKER…` and `dui1.CLIENT…` in a command, the reader pastes
 the last token of that kind that a command has printed.
+
+The README has a reader of its own, in readme.py. That reader has only run `make run`,
+types each command once, and must see every line that the README shows.
 """
 
 import base64
@@ -42,13 +45,16 @@ import os
 import pathlib
 import pty
 import re
+import shlex
 import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 import time
 import unittest
 
+from tests.docs import readme
 from tests.docs.given import GIVEN, THREE_MANAGERS
 from tests.docs.page import FENCE, HOSTS, KEYS, blocks, missing, promised
 from tests.harness import story
@@ -290,12 +296,46 @@ def test_of(path, reader):
     return lambda self: self.follow(path, reader)
 
 
-for page in PAGES:
+for page in PAGES[1:]:
     if any(block.runs for block in blocks(page)):
         name = re.sub(r"\W", "_", str(page.relative_to(REPO).with_suffix("")))
         setattr(Pages, f"test_{name}", test_of(page, "hosts"))
         if any("local" in block.values("path") for block in blocks(page)):
             setattr(Pages, f"test_{name}_on_one_machine", test_of(page, "local"))
+
+
+class Readme(unittest.TestCase):
+    def setUp(self) -> None:
+        self.checkout = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="dui-readme-")))
+        self.reader = readme.reader_after_make_run(self.checkout, binary())
+
+    def test_the_example_runs_beside_make_run(self) -> None:
+        # pip has no network here. The tests of `make run` and of the packages run it.
+        python = self.checkout / "target/venv/bin/python"
+        python.parent.mkdir(parents=True)
+        python.write_text(f'#!/bin/sh\nexec {shlex.join(map(str, lab.python_client()))} "$@"\n')
+        python.chmod(0o755)
+        with self.reader.up("target/quick/dui"):
+            self.reader.example()
+
+    def test_each_kill_is_followed_by_a_takeover_and_ctrl_c_leaves_no_replica(self) -> None:
+        with self.reader.up("target/quick/dui"):
+            with self.reader.handover() as handover:
+                handover.kill()
+                handover.kill()
+                self.assertIn("replica 4", self.reader.type("target/quick/dui elections"))
+            self.assertNotIn("replica", self.reader.type("target/quick/dui elections"))
+
+    def test_a_kill_from_elsewhere_is_followed_by_a_takeover_without_a_time(self) -> None:
+        with self.reader.up("target/quick/dui"), self.reader.handover() as handover:
+            session = str(handover.command.process.pid)
+            leader = subprocess.check_output(["pgrep", "--session", session, "--full", "dui elect .*replica 1 "])
+            os.kill(int(leader), signal.SIGKILL)
+            handover.command.prints(["replica 2 took over from replica 1, …", "replica 3 waits. …"])
+
+    def test_without_a_cluster_the_handover_names_make_run(self) -> None:
+        with self.assertRaisesRegex(lab.FellShort, 'first start a cluster .* "make run"'):
+            self.reader.type("make handover")
 
 
 # --- checks that need no node ---

@@ -11,9 +11,11 @@ import re
 import shutil
 import signal
 import subprocess
+import tempfile
 import unittest
 import urllib.parse
 
+from tests.docs import readme
 from tests.harness import browser, lab, net, nodes, story
 from tests.ui.nginx import Nginx, documented
 from tests.ui.scene import PATIENCE, Enrolled, Scene
@@ -245,6 +247,16 @@ class Failures(Story):
         page.get_by_role("link", name="Locks").click()
         shows(page, "There is no leader", ".banner")
         self.assertTrue(page.evaluate("window.isSamePage"))
+
+    def test_the_link_of_make_handover_shows_the_successor_and_its_time_without_a_reload(self) -> None:
+        checkout = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="dui-readme-")))
+        reader, page = readme.reader_after_make_run(checkout, self.stage.binary), self.tab().page
+        with reader.up("target/quick/dui"), reader.handover() as handover:
+            page.goto(handover.url)
+            rows = page.locator("main tbody tr")
+            expect(rows).to_have_text([re.compile("leader.*replica 1 runs"), re.compile("waiter 1.*replica 2")])
+            said = handover.kill()
+            expect(rows).to_have_text([re.compile(f"leader.*{re.escape(said)}"), re.compile("waiter 1.*replica 3")])
 
     def test_without_its_node_the_page_says_so_links_to_the_others_and_reconnects(self):
         scene = Scene(self.stage, managers=1, workers=1)
