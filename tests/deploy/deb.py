@@ -1,4 +1,4 @@
-"""The Debian package on a fresh machine: a running service, upgrades, and nothing left after a purge.
+"""The Debian package on a fresh machine: a running service, upgrades, the README's example, and a clean purge.
 
 The machine is a container with systemd as PID 1, made by debootstrap. `make deb` builds
 the package.
@@ -9,6 +9,7 @@ import os
 import subprocess
 
 from tests.deploy import machines, systemd
+from tests.docs import readme
 from tests.harness import lab, net, verdict
 
 IMAGE = f"dui-deb-{os.getpid()}"
@@ -25,7 +26,7 @@ def main(show):
     built = (lab.target() / "dist").glob("dui_*.deb")
     package = max(built, key=lambda path: path.stat().st_mtime)
     show.say(f"     {package.name}: {package.stat().st_size / 1e6:.1f} MB")
-    machines.image(IMAGE, "bookworm", ["systemd", "systemd-sysv", "dbus"])
+    machines.image(IMAGE, "bookworm", ["systemd", "systemd-sysv", "dbus", "etcd-client", "python3-venv"])
     machine = machines.Machine(IMAGE, "/lib/systemd/systemd", flags=systemd.SYSTEMD)
     try:
         ready = ["systemctl", "is-system-running"]
@@ -49,12 +50,26 @@ def life(show, machine):
     machine.sh("dpkg", "--install", "/next.deb")
     state = [machine.tries("systemctl", question, "dui")[1] for question in ("is-enabled", "is-active")]
     show.must(state == ["disabled", "inactive"], f"an upgrade leaves a disabled service {' and '.join(state)}")
+    readme_example(show, machine)
     machine.sh("systemctl", "enable", "--now", "dui")
     machine.sh("dpkg", "--purge", "dui")
     show.must(node(machine) is None, "a purge stops the service")
     left = machine.tries("find", "/etc/dui", "/var/lib/dui", "/usr/bin/dui", "/usr/lib/systemd/system/dui.service",
                          "/etc/systemd/system/multi-user.target.wants/dui.service")[1]
     show.must(not left, f"after a purge nothing is left {left}")
+
+
+def readme_example(show: verdict.Show, machine: machines.Machine) -> None:
+    """A user without root types the example beside `dui up`. The machine gets the client as wheels."""
+    lab.pip("wheel", "--wheel-dir", show.dir / "wheels", lab.REPO / readme.CLIENT)
+    machine.copy(show.dir / "wheels", "/wheels")
+    machine.sh("chmod", "--recursive", "a+rX", "/wheels")
+    machine.sh("useradd", "--create-home", "reader")
+    reader = readme.Reader("/home/reader", {"PATH": readme.SYSTEM_PATH},
+                           ["docker", "exec", "--interactive", "--user", "reader", machine.container])
+    reader.install_client("--no-index --find-links /wheels dui-client")
+    with reader.up():
+        readme.check_example(show, "the package", reader)
 
 
 def upgrade(show, machine, own):
@@ -101,4 +116,5 @@ def votes(machine):
 if __name__ == "__main__":
     verdict.run("deb", main, namespace=False, limits=[
         "a fresh machine: installed, it answers; upgraded, it keeps its id and its vote; purged, nothing is left",
+        "a user without root runs the README's example with it",
     ])

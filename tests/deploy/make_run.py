@@ -1,10 +1,13 @@
 """In a new clone, `make run` shows three running nodes, `make install` works, and `make test` passes.
 
+Beside `make run`, a reader types the README's example and its line for the handover.
+
 The show clones the HEAD of this repository, so uncommitted changes do not count. `make
 run` runs in a pseudo-terminal with 80 columns, and ends with Ctrl-C. If root starts the show,
 `make` runs as the user `nobody`, with a copy of the Rust toolchain.
 """
 
+import contextlib
 import errno
 import fcntl
 import os
@@ -15,12 +18,16 @@ import re
 import select
 import shutil
 import signal
+import socket
 import struct
 import subprocess
 import tempfile
 import termios
+import threading
 import time
+from collections.abc import Iterator
 
+from tests.docs import readme
 from tests.harness import lab, verdict
 
 BUILD_S = 1800
@@ -28,12 +35,21 @@ VIEW_S = 10
 ESCAPES = re.compile(rb"\x1b\[[0-9;?]*[A-Za-z]|\x1b[()][A-Z0-9]|\x1b[=>]")
 NOBODY = pwd.getpwnam("nobody")
 AS_NOBODY = ["setpriv", f"--reuid={NOBODY.pw_uid}", f"--regid={NOBODY.pw_gid}", "--clear-groups"]
-MAKE = [*AS_NOBODY, "make"] if os.geteuid() == 0 else ["make"]
+AS_READER = AS_NOBODY if os.geteuid() == 0 else []
+MAKE = [*AS_READER, "make"]
 
 
 def main(show):
     lab.need("git", "apt-get install git")
     lab.need("make", "apt-get install make")
+    lab.need("etcdctl", "make tools")
+    # `make run` downloads crates, so it has the host's network. The example must not write to another node there.
+    with socket.socket() as port:
+        port.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            port.bind(("127.0.0.1", 7777))
+        except OSError as error:
+            raise lab.CannotRun(f"the README's example needs the port 7777: {error}") from error
     env = {k: v for k, v in os.environ.items() if not k.startswith("DUI_") and k != "CARGO_TARGET_DIR"}
     with tempfile.TemporaryDirectory(prefix="dui-make-run-") as home:
         clone = pathlib.Path(home) / "clone"
@@ -55,7 +71,7 @@ def give_to_nobody(home: pathlib.Path) -> dict[str, str]:
 
 
 def view_of_three(show, clone, env):
-    """Runs `make run` until its screen shows three members alive. Then presses Ctrl-C."""
+    """Runs `make run` until its screen shows three members alive. Then follows the README, and presses Ctrl-C."""
     started = time.time()
     pid, terminal = pty.fork()
     if pid == 0:
@@ -78,10 +94,41 @@ def view_of_three(show, clone, env):
             show.say("     | " + line.rstrip())
         show.must(seen is not None, "`make run` ends in a live view of three nodes"
                   + (f" ({seen:.0f} s after the command, the build included)" if seen else ""))
+        if seen is not None:
+            with drained(terminal):
+                follow_readme(show, clone)
         os.write(terminal, b"\x03")
         show.must(ended(pid, terminal, 15), "^C ends it within 15 s")
     finally:
         stop_session(pid)
+
+
+def follow_readme(show: verdict.Show, clone: pathlib.Path) -> None:
+    """A second terminal, which has no dui in its PATH. The handover comes first, because it needs no other step."""
+    reader = readme.Reader(clone, {"HOME": str(clone.parent), "PATH": readme.SYSTEM_PATH}, AS_READER)
+    with reader.handover() as handover:
+        said = handover.kill()
+        show.must(said in reader.type("target/quick/dui elections"), f"`make handover`: {said}")
+    reader.install_client()
+    readme.check_example(show, "beside `make run`", reader)
+
+
+@contextlib.contextmanager
+def drained(terminal: int) -> Iterator[None]:
+    """Reads the terminal meanwhile, so that `make run` never blocks."""
+    done = threading.Event()
+
+    def drain() -> None:
+        while not done.is_set() and read(terminal, 0.1) is not None:
+            pass
+
+    thread = threading.Thread(target=drain)
+    thread.start()
+    try:
+        yield
+    finally:
+        done.set()
+        thread.join()
 
 
 def read(terminal, timeout_s):
@@ -146,5 +193,5 @@ def tests_are_green(show, clone, env):
 if __name__ == "__main__":
     verdict.run("make-run", main, namespace=False, limits=[
         "in a clean clone and without root, `make run` shows three nodes that see each other, "
-        "`make install` works, and `make test` passes",
+        "the README's example and `make handover` run beside it, `make install` works, and `make test` passes",
     ])

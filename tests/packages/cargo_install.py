@@ -1,4 +1,4 @@
-"""dui from `cargo install --git` names its commit, and forms a cluster of three with a lock.
+"""dui from `cargo install --git` names its commit, runs the README's example, and forms a cluster with a lock.
 
 There is no `--locked`, so cargo takes the newest libraries that the manifests allow.
 PACKAGES_PROFILE=dev shortens the build.
@@ -15,6 +15,7 @@ def main(show):
         user.cargo("install", "--git", user.GIT_URL, "--profile", user.PROFILE, "--root", root, "dui-cli")
         version = user.succeed(root / "bin/dui", "--version").strip()
         show.must(version.endswith(f"({commit})"), f"{version} names the commit {commit}")
+        user.readme_example(show, "`cargo install`", root / "bin/dui")
         user.three_with_a_lock(show, root / "bin/dui")
 
 

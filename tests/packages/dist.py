@@ -1,6 +1,6 @@
 """The files of `make dist` are complete and reproducible, and dui from the tarball forms a cluster.
 
-The two wheels give pytest a node.
+The two wheels give pytest a node. They and the tarball run the README's example outside the checkout.
 """
 
 import json
@@ -56,6 +56,7 @@ def wheels(show: verdict.Show, dist: pathlib.Path, binary: pathlib.Path) -> None
         (home / "test_node.py").write_text(TEST)
         show.passes("with the two wheels, pytest has a node, without DUI_BIN and without dui in PATH",
                     scripts / "pytest", "--quiet", env={"PATH": str(home), "HOME": str(home)})
+        user.readme_example(show, "the wheels", scripts / "dui", *dist.glob("dui_client-*.whl"))
 
 
 def main(show):
@@ -86,6 +87,7 @@ def main(show):
         filled = {path for path in prefix.rglob("*") if path.stat().st_size}
         missing = [name for name in SHARED if prefix / "share" / name not in filled]
         show.must(not missing, f"the tarball has manual pages, completions and notices{lab.listed(missing)}")
+        user.readme_example(show, "the tarball", prefix / "bin/dui", *dist.glob("dui_client-*.whl"))
         user.three_with_a_lock(show, prefix / "bin/dui")
 
 

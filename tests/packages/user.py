@@ -3,9 +3,12 @@
 import contextlib
 import os
 import pathlib
+import shlex
+import shutil
 import subprocess
 import tempfile
 
+from tests.docs import readme
 from tests.harness import lab, net, verdict
 
 # Cargo gets the last commit from here, without the changes of the working tree.
@@ -42,6 +45,30 @@ def cargo(*arguments):
         target.symlink_to(shared)
     settings = {"CARGO_TARGET_DIR": str(target), "CARGO_PROFILE_DEV_DEBUG": "false", "CARGO_INCREMENTAL": "0"}
     return succeed("cargo", *arguments, env=os.environ | settings)
+
+
+def readme_example(show: verdict.Show, package: str, dui: pathlib.Path, client: pathlib.Path | None = None) -> None:
+    """Types the README's example beside `dui up`, in a network of its own. pip needs the present one first.
+
+    `client` is a wheel of the Python client. Without it, pip gets a copy of the sources.
+    """
+    lab.need("etcdctl", "make tools")
+    variables = {"PATH": f"{dui.parent}:{readme.SYSTEM_PATH}"}
+    with empty_directory() as home:
+        variables["HOME"] = str(home)
+        source = client or shutil.copytree(lab.REPO / readme.CLIENT, home / "client")
+        readme.Reader(home, variables).install_client(shlex.quote(str(source)))
+        # Without root, only a new user namespace can own a network.
+        new, enter = ([], []) if os.geteuid() == 0 else (["--map-root-user"], ["--user", "--preserve-credentials"])
+        log = home / "network.log"
+        log.touch()
+        keeper = show.spawn(["/usr/bin/env", "unshare", "--net", *new, "sh", "-c",
+                             "ip link set lo up && echo up && exec sleep infinity"], log, log)
+        net.wait_for("the reader has a network", lambda: log.read_text() == "up\n")
+        reader = readme.Reader(home, variables, ["nsenter", "--target", str(keeper.pid), "--net", *enter])
+        with reader.up():
+            readme.check_example(show, package, reader)
+        keeper.kill()
 
 
 def three_with_a_lock(show, dui):
