@@ -89,7 +89,7 @@ def is_routed(service):
         return nodes.ask(programs.TRAEFIK, "GET", "/", headers={"Host": service})[0] == 200
 
 
-def first_list(client, token):
+def first_list(client, token=""):
     """The places of the healthy instances in the first list that a starting node gives.
 
     Traefik pauses after an error, so it seldom asks this early. This function asks without a pause.
