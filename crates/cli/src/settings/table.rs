@@ -108,8 +108,10 @@ settings! {
          tony-hoare-ad5e. If the node is PID 1 of a container, the default is the container's \
          host name.";
     "role" role: Role = "manager", "ROLE" => role,
-        "A manager can vote and lead. A worker does everything that a manager does, except voting \
-         and leading.";
+        "Only managers vote, lead and store the consistent entries. In a cluster of `dui init`, they \
+         also hold its secrets and admit hosts. A worker forwards requests for consistent entries, \
+         leases and locks to them. There, a request without a token gets the managers' \
+         --forwarded-role, which is none after `dui init`.";
     "tag" tag: Tagged = "", "KEY=VALUE" => tags,
         "A label of this node. `dui members` and the API show the tags. To set several tags, \
          repeat the flag or separate the tags with commas. A comma belongs to the value unless \
