@@ -4,8 +4,8 @@ A request is a method, a path below `/v1/`, and perhaps a body. The key `k` and 
 """
 
 NOBODY = "00000000-1111-2222-3333-444444444444"
-# Consul repeats its headers in the body of a transaction that only reads. dui does not.
-LACKING_FIELDS = ("ConsistencyLevel", "Index", "KnownLeader", "LastContact")
+# A transaction that only reads has these. Their values differ, so only `same_fields` compares them.
+FRESHNESS_FIELDS = ("ConsistencyLevel", "Index", "KnownLeader", "LastContact")
 
 
 def session(**fields):

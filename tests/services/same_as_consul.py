@@ -50,8 +50,7 @@ def essence(it):
         return [name, *(it[field] for field in ("Node", "CheckID", "Status", "ServiceID", "Notes"))]
     if "ServicePort" in it or "Weights" in it:
         tagged = it.get("ServiceTaggedAddresses" if "ServicePort" in it else "TaggedAddresses", {})
-        given = {tag: place for tag, place in tagged.items() if "_ipv" not in tag}
-        return [given, *(it[field] or None for field in (FLAT if "ServicePort" in it else SERVICE))]
+        return [tagged, *(it[field] or None for field in (FLAT if "ServicePort" in it else SERVICE))]
     if "Datacenter" in it:
         return [it["Node"], it["Datacenter"]]
     # Consul lists itself as a service.

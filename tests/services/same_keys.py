@@ -73,7 +73,7 @@ class Server:
             it["What"] = re.sub(r"\d+ != \d+$|: it has ended, so create a new one$", "", it["What"])
         return {field: self.name("index" if "Key" in it else "begun", value)
                 if field in ("CreateIndex", "ModifyIndex") else self.renamed(value)
-                for field, value in sorted(it.items()) if field not in odd_requests.LACKING_FIELDS}
+                for field, value in sorted(it.items()) if field not in odd_requests.FRESHNESS_FIELDS}
 
     def order(self):
         return [[self.name(kind, it) for it in sorted(self.shown[kind])] for kind in ("index", "begun")]

@@ -7,6 +7,7 @@ import base64
 import http.server
 import json
 import os
+import re
 import signal
 import socket
 import ssl
@@ -17,7 +18,7 @@ import unittest
 import unittest.mock
 
 from tests.harness import lab, net, nodes, peers, story
-from tests.services import same_as_consul
+from tests.services import same_as_consul, same_fields
 
 PATIENCE_S = 60
 # It notes each signal, and ends with SIGQUIT or SIGTERM.
@@ -186,6 +187,7 @@ class Services(unittest.TestCase):
         self.assertEqual((found(), node.get("/v1/catalog/datacenters")), ([], ["eu"]))
         flag.touch()
         net.wait_for("the script passes", lambda: found() == [node.bind], PATIENCE_S)
+        self.assertEqual(node.get("/v1/agent/checks")["service:web"]["Type"], "script")
         (directory / "node.json").write_text(json.dumps({"check": {"name": "disk", "ttl": "1h"}}))
         node.process.signal(signal.SIGHUP)
         net.wait_for("the check of the node counts", lambda: not found(), PATIENCE_S)
@@ -213,6 +215,52 @@ class Services(unittest.TestCase):
         node = self.node()
         for seed in range(4):
             same_as_consul.Client(node.client, seed).run()
+
+    def test_every_route_has_the_fields_of_consul(self):
+        same_as_consul.start_consul(self.stage)
+        node = self.node()
+        self.cluster.wait("it serves keys", lambda: node.answer("DELETE", "/v1/kv/k")[0] == 200, PATIENCE_S)
+        if faults := same_fields.faults(node.client):
+            self.fail("\n".join(faults))
+
+    def test_a_wait_by_hash_ends_when_the_definition_changes_and_not_with_a_check(self):
+        node = self.node()
+
+        def register(**fields):
+            node.put("/v1/agent/service/register", json.dumps({"Name": "web"} | fields))
+
+        def read(query=""):
+            status, headers, body = same_fields.ask(node.client, "GET", f"agent/service/web?{query}")
+            self.assertEqual((status, headers["x-consul-contenthash"]), (200, body["ContentHash"]))
+            return body["ContentHash"]
+
+        def streams():
+            return re.search(rb"^dui_watchers (\d+)", nodes.ask(f"{node.bind}:8888", "GET", "/metrics")[1], re.M)[1]
+
+        def waiting(known):
+            net.wait_for("no request waits", lambda: streams() == b"0", PATIENCE_S)
+            connection = nodes.connection_to(node.client, PATIENCE_S)
+            self.addCleanup(connection.close)
+            connection.request("GET", f"/v1/agent/service/web?hash={known}")
+            net.wait_for("the request waits", lambda: streams() == b"1", PATIENCE_S)
+            return connection
+
+        register(Port=80)
+        first = read()
+        self.assertEqual([read(f"hash={first}&wait=10ms"), read("hash=other")], [first, first])
+        connection = waiting(first)
+        register(Name="other")
+        register(Port=80, Check={"TTL": "1h"})
+        node.put("/v1/agent/check/pass/service:web", "")
+        self.assertEqual(read(), first)
+        register(Port=81)
+        body = same_fields.answer(connection)[2]
+        self.assertEqual((body["Port"], body["ContentHash"] == first), (81, False))
+        connection = waiting(body["ContentHash"])
+        node.put("/v1/agent/service/deregister/web", "")
+        self.assertEqual(same_fields.answer(connection)[0], 404)
+        register(Port=80)
+        self.assertEqual(read(), first)
 
 
 if __name__ == "__main__":

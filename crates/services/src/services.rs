@@ -279,6 +279,18 @@ impl Services {
         self.state.datacenter.clone()
     }
 
+    /// Resolves at the first change of this node's registrations after this call, also if it is
+    /// polled later. So call it before you read them.
+    pub fn next_edit(&self) -> impl Future<Output = Result<(), Error>> {
+        let edited = self.state.edited.notified();
+        async move {
+            tokio::select! {
+                () = edited => Ok(()),
+                () = self.state.stopped() => Err(Error::Stopped),
+            }
+        }
+    }
+
     /// Like [`Self::register`], but the checks that `definition` does not replace stay.
     pub async fn register_keeping_checks(&self, definition: Definition) -> Result<(), Error> {
         definition.validate().map_err(Refused::from)?;

@@ -76,6 +76,8 @@ pub(crate) struct State {
     awaited: Mutex<HashMap<String, watch::Sender<()>>>,
     /// Tells the follower that timers or checks may have changed.
     pub(crate) changed: Notify,
+    /// Wakes the readers that wait for a change of this node's registrations.
+    pub(crate) edited: Notify,
     pub(crate) publishing: Job,
     pub(crate) saving: Job,
     /// Whether the node is about to stop, and so saves no amendments.
@@ -106,6 +108,7 @@ impl State {
             version: watch::Sender::new(0),
             awaited: Mutex::default(),
             changed: Notify::new(),
+            edited: Notify::new(),
             publishing: Job::default(),
             saving: Job::default(),
             saves_whole: false.into(),
@@ -141,6 +144,7 @@ impl State {
         }
         if agent.owner.edition() != edition {
             self.saving.ask();
+            self.edited.notify_waiters();
         }
         if agent.owner.has_redefined() || agent.deadline() < deadline {
             self.changed.notify_one();

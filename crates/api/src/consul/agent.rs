@@ -7,6 +7,7 @@ use dui_kv::Level;
 use dui_services::Error;
 use dui_services::catalog::{Definition, Instance, Node, Refused, Status};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use super::parameters::Failure;
 use super::registration::{self, Fields};
@@ -16,7 +17,9 @@ use crate::exchange::answer::Json;
 use crate::exchange::ask::ask;
 use crate::services::access::{check, check_instance, may};
 use crate::services::own::permitted;
-use crate::services::reader::Reader;
+use crate::services::reader::{Reader, WAIT_MAX};
+
+const NO_INSTANCE: &str = "this node has no such instance: ask the node at which it was registered";
 
 pub(crate) async fn this(asked: Asked) -> Answer {
     let voters = voters(&asked).await?;
@@ -25,16 +28,20 @@ pub(crate) async fn this(asked: Asked) -> Answer {
         let config = json!({
             "Datacenter": asked.json.datacenter, "NodeName": node.label, "NodeID": json::node_id(node),
             "Server": voters.iter().any(|it| it.id == node.id), "Version": json::VERSION, "Revision": "dui",
+            "PrimaryDatacenter": asked.json.datacenter,
         });
         let stats = json!({
-            "build": {"version": json::VERSION, "revision": "dui"},
+            "build": {"version": json::VERSION, "revision": "dui", "prerelease": ""},
             "consul": {
                 "server": node.is_manager.to_string(), "known_servers": voters.len().to_string(),
                 "leader": (leader.id == Some(node.id.to_string())).to_string(),
-                "leader_addr": leader.address.unwrap_or_default(),
+                "leader_addr": leader.address.unwrap_or_default(), "known_datacenters": "1",
             },
         });
-        json!({"Config": config, "DebugConfig": {}, "Stats": stats, "Member": asked.json.member(node), "Meta": {}})
+        json!({
+            "Config": config, "DebugConfig": {}, "Coord": null, "Stats": stats,
+            "Member": asked.json.member(node), "Meta": {},
+        })
     })?;
     Ok(Json(this).into_response())
 }
@@ -57,15 +64,38 @@ pub(crate) async fn services(asked: Asked) -> Answer {
     asked.in_pass(answer).await
 }
 
+/// Waits while the instance has the hash in `?hash=`.
 pub(crate) async fn service(asked: Asked) -> Answer {
-    let (_, all) = own(&asked.reader, |it| it.id() == asked.last())?;
-    Ok(Json(asked.json.service(all.first().ok_or_else(unknown)?)).into_response())
+    let (reader, services) = (&asked.reader, asked.reader.app.services()?);
+    let end = Instant::now() + asked.parameters.blocking()?.1.min(WAIT_MAX);
+    let mut known = asked.parameters.given("hash");
+    loop {
+        let edited = services.next_edit();
+        let it = services.own(asked.last())?.instance;
+        // A check of the node is kept as an instance without a name.
+        if it.name.is_empty() || !may(&reader.client, Level::Read, Some(&it.name)) {
+            return Err(Error::from(Refused::Unknown).into());
+        }
+        let hash = asked.json.content_hash(&it);
+        if known != Some(hash.as_str()) || !reader.may_wait() {
+            let mut json = asked.json.service(&it);
+            json["ContentHash"] = hash.as_str().into();
+            return Ok(([("x-consul-contenthash", hash)], Json(json)).into_response());
+        }
+        match reader.wait(edited, end).await? {
+            Some(edited) => edited?,
+            None => known = None,
+        }
+    }
 }
 
 pub(crate) async fn health_by_id(asked: Asked, headers: HeaderMap) -> Answer {
     let (node, all) = own(&asked.reader, |it| it.id() == asked.last())?;
-    let it = all.first().ok_or_else(unknown)?;
-    Ok(judged(&asked, &headers, it, health(&asked, &node, it)))
+    let json = match all.first() {
+        Some(it) => health(&asked, &node, it),
+        None => json!({"AggregatedStatus": "critical", "Service": null, "Checks": null}),
+    };
+    Ok(judged(&asked, &headers, all.first(), json))
 }
 
 pub(crate) async fn health_by_name(asked: Asked, headers: HeaderMap) -> Answer {
@@ -73,16 +103,9 @@ pub(crate) async fn health_by_name(asked: Asked, headers: HeaderMap) -> Answer {
         let (node, all) = own(&asked.reader, |it| {
             it.name.eq_ignore_ascii_case(asked.last())
         })?;
-        let worst = all
-            .iter()
-            .min_by_key(|it| it.status())
-            .ok_or_else(unknown)?;
-        Ok(judged(
-            &asked,
-            &headers,
-            worst,
-            all.iter().map(|it| health(&asked, &node, it)).collect(),
-        ))
+        let worst = all.iter().min_by_key(|it| it.status());
+        let json = all.iter().map(|it| health(&asked, &node, it)).collect();
+        Ok(judged(&asked, &headers, worst, json))
     };
     asked.in_pass(answer).await
 }
@@ -150,10 +173,6 @@ pub(super) fn own(
     })?)
 }
 
-fn unknown() -> Error {
-    Refused::Unknown.into()
-}
-
 fn health(asked: &Asked, node: &Node, it: &Instance) -> Value {
     json!({"AggregatedStatus": aggregated(it), "Service": asked.json.service(it), "Checks": json::all_checks(node, it)})
 }
@@ -166,18 +185,21 @@ fn aggregated(it: &Instance) -> &'static str {
 }
 
 /// An answer whose status a load balancer can take as that of the instance.
-fn judged(asked: &Asked, headers: &HeaderMap, worst: &Instance, json: Value) -> Response {
-    let status = match worst.status() {
-        Status::Passing => StatusCode::OK,
-        Status::Warning => StatusCode::TOO_MANY_REQUESTS,
-        Status::Critical => StatusCode::SERVICE_UNAVAILABLE,
+fn judged(asked: &Asked, headers: &HeaderMap, worst: Option<&Instance>, json: Value) -> Response {
+    let status = match worst.map(Instance::status) {
+        Some(Status::Passing) => StatusCode::OK,
+        Some(Status::Warning) => StatusCode::TOO_MANY_REQUESTS,
+        Some(Status::Critical) => StatusCode::SERVICE_UNAVAILABLE,
+        None => StatusCode::NOT_FOUND,
     };
+    let reason = worst.map_or(NO_INSTANCE, aggregated);
+    let header = [("x-consul-reason", reason)];
     let accepts_text = headers
         .get(ACCEPT)
         .is_some_and(|it| it.as_bytes().starts_with(b"text/plain"));
     match accepts_text || asked.parameters.given("format") == Some("text") {
-        true => (status, aggregated(worst)).into_response(),
-        false => (status, Json(json)).into_response(),
+        true => (status, header, reason).into_response(),
+        false => (status, header, Json(json)).into_response(),
     }
 }
 

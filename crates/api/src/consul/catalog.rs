@@ -32,7 +32,10 @@ pub(crate) async fn nodes(asked: Asked) -> Answer {
 pub(crate) async fn node(asked: Asked) -> Answer {
     let render: Render<Item> = |json, all| {
         let whole = by_node(all).into_values().next().map(|(own, instances)| {
-            let services = json::by("ID", instances.iter().map(|it| json.service(&it.instance)));
+            let services = json::by(
+                "ID",
+                instances.iter().map(|it| json.listed_service(&it.instance)),
+            );
             json!({"Node": json.node(&own.node), "Services": services})
         });
         indexed(encoded(&whole))
@@ -156,11 +159,12 @@ async fn answer<T: Send + 'static>(
         .app
         .indexes()
         .of(question, hash, after.map(|it| it.0));
-    // Every node answers by itself, so none is ever behind a leader.
+    // Every node answers by itself, so none is ever behind a leader, and none asks one.
     let headers = [
         ("x-consul-index", index.to_string()),
         ("x-consul-knownleader", "true".into()),
         ("x-consul-lastcontact", "0".into()),
+        ("x-consul-effective-consistency", "stale".into()),
     ];
     Ok((headers, json_response(text)).into_response())
 }

@@ -1,9 +1,12 @@
 //! JSON: nodes, instances and checks, with Consul's field names.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use dui_services::catalog::{CheckResult, Instance, Listed, Node, Presence, Status};
 use serde_json::{Map, Value, json};
+
+use crate::services::reader::index_of;
 
 /// Writes what names the datacenter.
 #[derive(Clone)]
@@ -19,7 +22,8 @@ impl Writer {
         let ip = node.address.ip();
         json!({
             "ID": node_id(node), "Node": node.label, "Address": ip, "Datacenter": self.datacenter,
-            "TaggedAddresses": {"lan": ip, "wan": ip}, "Meta": {},
+            "TaggedAddresses": addresses_of_node(ip), "Meta": {},
+            "CreateIndex": 1, "ModifyIndex": index_of(&(&node.label, ip)),
         })
     }
 
@@ -40,11 +44,31 @@ impl Writer {
         })
     }
 
+    /// An instance under `agent/`.
     pub(super) fn service(&self, it: &Instance) -> Value {
+        let mut json = self.definition(it);
+        (json["CreateIndex"], json["ModifyIndex"]) = (it.created_ms.into(), it.modified_ms.into());
+        json
+    }
+
+    /// An instance under `catalog/` and `health/`.
+    pub(super) fn listed_service(&self, it: &Instance) -> Value {
+        let mut json = self.service(it);
+        (json["Proxy"], json["Connect"]) = (no_proxy(), json!({}));
+        json
+    }
+
+    /// It leaves out the indexes, because a new check raises them too.
+    pub(super) fn content_hash(&self, it: &Instance) -> String {
+        let hash = blake3::hash(self.definition(it).to_string().as_bytes());
+        format!("{:.16}", hash.to_hex())
+    }
+
+    fn definition(&self, it: &Instance) -> Value {
         let mut json = json!({
             "ID": it.id, "Service": it.name, "Tags": it.tags, "Address": it.address, "Port": it.port,
             "Meta": it.meta, "Weights": weights(it), "EnableTagOverride": it.enable_tag_override,
-            "Datacenter": self.datacenter, "CreateIndex": it.created_ms, "ModifyIndex": it.modified_ms,
+            "Datacenter": self.datacenter,
         });
         add_tagged_addresses(&mut json, "TaggedAddresses", it);
         json
@@ -55,10 +79,11 @@ impl Writer {
         let (it, ip) = (&listed.instance, listed.node.address.ip());
         let mut json = json!({
             "ID": node_id(&listed.node), "Node": listed.node.label, "Address": ip, "Datacenter": self.datacenter,
-            "TaggedAddresses": {"lan": ip, "wan": ip}, "NodeMeta": {},
+            "TaggedAddresses": addresses_of_node(ip), "NodeMeta": {},
             "ServiceID": it.id, "ServiceName": it.name, "ServiceTags": it.tags, "ServiceAddress": it.address,
             "ServicePort": it.port, "ServiceMeta": it.meta, "ServiceWeights": weights(it),
             "ServiceEnableTagOverride": it.enable_tag_override,
+            "ServiceKind": "", "ServiceProxy": no_proxy(), "ServiceConnect": {},
             "CreateIndex": it.created_ms, "ModifyIndex": it.modified_ms,
         });
         add_tagged_addresses(&mut json, "ServiceTaggedAddresses", it);
@@ -70,7 +95,7 @@ impl Writer {
         let (of, it) = (&listed.node, &listed.instance);
         let mut all = vec![serf_health(of, listed.node_counts, 1)];
         all.extend(all_checks(of, it));
-        json!({"Node": self.node(of), "Service": self.service(it), "Checks": all})
+        json!({"Node": self.node(of), "Service": self.listed_service(it), "Checks": all})
     }
 }
 
@@ -151,7 +176,11 @@ fn result(node: &Node, of: Option<&Instance>, it: &CheckResult) -> Value {
         None => &it.reason,
     };
     let mut check = check(node, of, (&it.id, name), it.status(), output);
-    (check["Type"], check["Notes"]) = (it.kind.as_str().into(), it.notes.as_str().into());
+    let kind = match it.kind.as_str() {
+        "command" => "script",
+        kind => kind,
+    };
+    (check["Type"], check["Notes"]) = (kind.into(), it.notes.as_str().into());
     check
 }
 
@@ -172,7 +201,8 @@ fn check(
     json!({
         "Node": node.label, "CheckID": id, "Name": name, "Status": status, "Output": output, "Notes": "",
         "ServiceID": of.map_or("", |it| &it.id), "ServiceName": of.map_or("", |it| &it.name),
-        "ServiceTags": of.map_or(&[][..], |it| &it.tags), "ModifyIndex": 1,
+        "ServiceTags": of.map_or(&[][..], |it| &it.tags),
+        "Type": "", "ExposedPort": 0, "Definition": {}, "CreateIndex": 1, "ModifyIndex": 1,
     })
 }
 
@@ -180,7 +210,28 @@ fn weights(it: &Instance) -> Value {
     json!({"Passing": it.weight, "Warning": it.warning_weight})
 }
 
+/// What Consul shows for an instance outside its mesh.
+fn no_proxy() -> Value {
+    json!({"MeshGateway": {}, "Expose": {}})
+}
+
+fn addresses_of_node(ip: IpAddr) -> Value {
+    let [lan, wan] = tags_of_family(ip);
+    json!({"lan": ip, "wan": ip, lan: ip, wan: ip})
+}
+
+fn tags_of_family(ip: IpAddr) -> [&'static str; 2] {
+    match ip.to_canonical() {
+        IpAddr::V4(_) => ["lan_ipv4", "wan_ipv4"],
+        IpAddr::V6(_) => ["lan_ipv6", "wan_ipv6"],
+    }
+}
+
+/// An instance's own IP address is the default for the tags of its family.
 fn add_tagged_addresses(json: &mut Value, field: &str, of: &Instance) {
+    for tag in of.address.parse().into_iter().flat_map(tags_of_family) {
+        json[field][tag] = json!({"Address": of.address, "Port": of.port});
+    }
     for (tag, it) in &of.tagged_addresses {
         json[field][tag] = json!({"Address": it.address, "Port": it.port});
     }

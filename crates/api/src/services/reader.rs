@@ -119,7 +119,7 @@ impl Reader {
                 false => self.app.pass(rendered).await,
             };
             let unchanged = after.filter(|(known, _)| (known ^ index) & known_bits == 0);
-            let Some((_, end)) = unchanged.filter(|_| self.attempt.may_wait()) else {
+            let Some((_, end)) = unchanged.filter(|_| self.may_wait()) else {
                 return Ok((text, index));
             };
             drop(text);
@@ -139,6 +139,11 @@ impl Reader {
                 None => after = None,
             }
         }
+    }
+
+    /// Ask this before a wait for the catalog: see [`Attempt::may_wait`].
+    pub(crate) fn may_wait(&self) -> bool {
+        self.attempt.may_wait()
     }
 
     /// `None` if the wait is over for another reason than a change.

@@ -14,7 +14,7 @@ use dui_node::service::consul::{ANSWER_BYTES_MAX, Read, Subject};
 use dui_node::service::{Error, Items, Service};
 use tokio::time::{Instant, sleep};
 
-use super::wire::{failed, internal, refused};
+use super::wire::{Freshness, failed, internal, refused};
 use crate::app::App;
 use crate::consul::parameters::{Failure, Parameters, decoded};
 use crate::exchange::in_flight::InFlight;
@@ -254,21 +254,30 @@ impl Call {
             .unwrap_or(Ok(false))
     }
 
+    pub(super) fn freshness(&self, index: u64) -> Freshness {
+        let (behind, consistency_level) = match self.has("stale") {
+            true => (self.reader.app.handle().consistent().unfollowed(), "stale"),
+            false => (Duration::ZERO, "consistent"),
+        };
+        Freshness {
+            index,
+            last_contact_ns: i64::try_from(behind.as_nanos()).unwrap_or(i64::MAX),
+            known_leader: behind < Duration::from_secs(1),
+            consistency_level,
+        }
+    }
+
     /// Adds the headers without which Consul's clients refuse the answer to a read.
     pub(super) fn indexed(&self, index: u64, mut response: Response) -> Response {
-        let behind = match self.has("stale") {
-            true => self.reader.app.handle().consistent().unfollowed(),
-            false => Duration::ZERO,
-        };
-        let is_led = if behind < Duration::from_secs(1) {
-            "true"
-        } else {
-            "false"
-        };
+        let it = self.freshness(index);
+        let is_led = if it.known_leader { "true" } else { "false" };
         let headers = [
             ("x-consul-index", index.into()),
             ("x-consul-knownleader", HeaderValue::from_static(is_led)),
-            ("x-consul-lastcontact", (behind.as_millis() as u64).into()),
+            (
+                "x-consul-lastcontact",
+                (it.last_contact_ns / 1_000_000).into(),
+            ),
         ];
         response
             .headers_mut()

@@ -13,7 +13,7 @@ use serde::de::{Deserializer, IgnoredAny, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
 
 use super::call::Call;
-use super::wire::{Shown, lease_of, refused, session_id, shown, unknown_session};
+use super::wire::{Freshness, Shown, lease_of, refused, session_id, shown, unknown_session};
 use crate::consul::parameters::{Failure, check_namespaces};
 use crate::exchange::answer::{encoded, json_response};
 use crate::exchange::body::Body;
@@ -99,6 +99,9 @@ impl<'de> Visitor<'de> for Bounded {
 struct Answer<'a> {
     results: Option<Vec<Item<Shown<'a>>>>,
     errors: Option<Vec<Wrong>>,
+    /// Only if the transaction does not write.
+    #[serde(flatten)]
+    freshness: Option<Freshness>,
 }
 
 #[derive(Serialize)]
@@ -134,7 +137,8 @@ pub(crate) async fn txn(call: Call, body: Result<Body, Refusal>) -> Result<Respo
     } else {
         StatusCode::CONFLICT
     };
-    let index = pairs.iter().map(|it| it.modify_index).max().unwrap_or(0);
+    let index = pairs.iter().map(|it| it.modify_index).fold(1, u64::max);
+    let freshness = (!writes).then(|| call.freshness(index));
     let text = call.render(pairs.iter().map(Pair::bytes).sum(), move || {
         let results = errors.is_empty().then(|| {
             pairs
@@ -146,13 +150,14 @@ pub(crate) async fn txn(call: Call, body: Result<Body, Refusal>) -> Result<Respo
         encoded(&Answer {
             errors: results.is_none().then_some(errors),
             results,
+            freshness,
         })
     });
     let response = (status, json_response(text.await)).into_response();
     Ok(if writes {
         response
     } else {
-        call.indexed(index.max(1), response)
+        call.indexed(index, response)
     })
 }
 

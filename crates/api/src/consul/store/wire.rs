@@ -84,6 +84,17 @@ fn value<S: Serializer>(bytes: &[u8], to: S) -> Result<S::Ok, S::Error> {
     }
 }
 
+/// How current the answer to a read is.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct Freshness {
+    pub(super) index: u64,
+    #[serde(rename = "LastContact")]
+    pub(super) last_contact_ns: i64,
+    pub(super) known_leader: bool,
+    pub(super) consistency_level: &'static str,
+}
+
 /// Consul's status for each error of its servers. It is the only one after which its locks try again.
 pub(super) fn internal(text: impl Into<String>) -> Failure {
     Failure(StatusCode::INTERNAL_SERVER_ERROR, text.into())
