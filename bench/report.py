@@ -7,12 +7,12 @@ import pathlib
 import re
 from collections.abc import Sequence
 
-from bench import tables
+from bench import tables, tuning
 from tests.compat.releases import RELEASES
 from tests.harness import lab, plan, runner
 from tests.harness.result import HOLDS, RESULTS, Figure, Result, Samples, release
 
-PAGE, README = "docs/benchmarks.md", "README.md"
+PAGE, README, TUNING = "docs/benchmarks.md", "README.md", "docs/internals/tuning.md"
 COMMIT = re.compile("[0-9a-f]{7,40}")
 RELEASE = re.compile("|".join(f"{release.commit}[0-9a-f]*" for release in RELEASES))
 VERSION = re.compile(r"\d+(\.\d+)+")
@@ -63,7 +63,7 @@ def shown(row: tables.Row, results: dict[str, Result]) -> list[Figure]:
 
 
 def table(rows: Sequence[tables.Row], results: dict[str, Result], with_aims: bool) -> str:
-    lines = [["what", "dui", "peer", "dui ÷ peer"], ["---"] * 4]
+    lines = [["what", "dui", "peer", "dui ÷ peer"]]
     for row in rows:
         figures = shown(row, results)
         ours = [row.label or row.what, quantity(figures[0].ours, figures[0].unit) if figures else NOT_RUN]
@@ -71,15 +71,31 @@ def table(rows: Sequence[tables.Row], results: dict[str, Result], with_aims: boo
                  for it in figures if it.theirs]
         first, *others = peers or [["", ""]]
         lines += [[*ours, *first], *(["", "", *it] for it in others)]
-    return "\n".join("| " + " | ".join(line) + " |" for line in lines)
+    return markdown(lines)
+
+
+def sweeps(result: Result | None) -> dict[str, str]:
+    """The tables of the page about tuning, and their source."""
+    blocks = {"source": f"The tables are from {link(result, '../../')}: {result.binary}." if result else NOT_RUN}
+    for name, sweep in tuning.SWEEPS.items():
+        rows = {value: {it.what.partition(": ")[2]: number(it.ours.median) for it in (result.figures if result else [])
+                        if it.what.startswith(f"{name}={value}: ")} for value in sweep.values}
+        blocks[name] = markdown([[name, *rows[sweep.ours]], *(
+            [f"**{value}**" if value == sweep.ours else value, *cells.values()] for value, cells in rows.items())])
+    return blocks
+
+
+def markdown(lines: list[list[str]]) -> str:
+    heading, *rows = lines
+    return "\n".join("| " + " | ".join(line) + " |" for line in (heading, ["---"] * len(heading), *rows))
 
 
 def code(text: str) -> str:
     return "`" + text.replace("`", "'") + "`"
 
 
-def link(result: Result) -> str:
-    return f"[{result.name}](../{RESULTS}/{result.name}.json)"
+def link(result: Result, root: str = "../") -> str:
+    return f"[{result.name}]({root}{RESULTS}/{result.name}.json)"
 
 
 def sources(rows: Sequence[tables.Row], results: dict[str, Result]) -> str:
@@ -182,7 +198,7 @@ class Report:
                     "The rest of `make soak`": [it for it in self.tests if it in plan.SOAK_ONLY]}
         page["verdicts"] = "\n\n".join(verdicts(command, programs, results) for command, programs in commands.items())
         readme = {name: table(rows, results, False) + binaries(rows, results) for name, rows in tables.README.items()}
-        blocks = {self.root / PAGE: page, self.root / README: readme}
+        blocks = {self.root / PAGE: page, self.root / README: readme, self.root / TUNING: sweeps(results.get("tuning"))}
         return {path: filled(path, each) for path, each in blocks.items()}
 
 

@@ -11,7 +11,6 @@ SOAK_ONLY = frozenset({
     "arm", "exclusion", "fuzz", "linearizable", "long-look", "many-answers", "outsider", "patroni", "repeat",
     "true-verdict",
     "boot-2000", "bootstrap", "chaos", "detect-1000", "groups", "partition-24h", "rumor-1024", "towns", "trust",
-    "tuning",
 })
 
 #: These fill the machine, or have limits on times that need an idle one. So do all benchmarks.

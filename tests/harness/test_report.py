@@ -7,7 +7,7 @@ import tempfile
 import unittest
 
 from bench import tables
-from bench.report import PAGE, README, Report
+from bench.report import PAGE, README, TUNING, Report
 from tests.compat.releases import RELEASES
 from tests.harness.lab import REPO
 from tests.harness.result import RESULTS, Figure, Result, Samples, release
@@ -29,8 +29,8 @@ class Repository(unittest.TestCase):
 class Generator(unittest.TestCase):
     def setUp(self):
         self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        for name in PAGE, README, "bench/entries_speed.py", "bench/members.py":
-            (self.root / name).parent.mkdir(exist_ok=True)
+        for name in PAGE, README, TUNING, "bench/entries_speed.py", "bench/members.py", "bench/tuning.py":
+            (self.root / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(REPO / name, self.root / name)
         self.report = Report(self.root)
 
@@ -43,14 +43,14 @@ class Generator(unittest.TestCase):
         return self.publish(figures=[dataclasses.replace(RATE, **changes), *OTHERS])
 
     def test_both_documents_show_a_loss_its_range_and_what_was_not_run(self):
-        page, readme = self.publish()
+        page, readme, _ = self.publish()
         for text in page, readme:
             self.assertIn("| 57,600/s (50,000–60,000) | Redis: 80,000/s | 0.719, **worse** |", text)
             self.assertIn("crashed process | **not run**", text)
         self.assertIn("**Not run:** `members`", page)
 
     def test_each_table_names_its_binary(self):
-        page, readme = self.publish()
+        page, readme, _ = self.publish()
         self.assertIn("[entries-speed](../bench/results/entries-speed.json) (redis-server 7.0.15): "
                       f"{BINARY}; 7 cores.\n\n<!-- /shared -->", page)
         self.assertIn(f"Measured with {BINARY}.\n\n<!-- /figures -->", readme)
@@ -96,6 +96,12 @@ class Generator(unittest.TestCase):
         dataclasses.replace(RESULT, release="0.2.0").write(self.root / RESULTS)
         self.report.take(self.root)
         self.assertEqual(list((self.root / RESULTS).iterdir()), [])
+
+    def test_a_sweep_is_a_table_with_our_value_in_bold(self):
+        figures = [Figure(f"witnesses={count}: time", "", Samples.of([7 + count])) for count in range(4)]
+        page = self.publish(name="tuning", figures=figures)[2]
+        self.assertIn("| witnesses | time |\n| --- | --- |\n| 0 | 7 |\n| 1 | 8 |\n| **2** | 9 |\n| 3 | 10 |", page)
+        self.assertIn(BINARY, page)
 
     def test_no_figure_vanishes_by_a_wrong_name(self):
         self.assertRaises(ValueError, self.with_rate, what="other")
