@@ -1,6 +1,7 @@
 # The two commands of the README, and what keeps them honest.
 #
 #   make run    build dui and watch three nodes find each other; ^C ends it
+#   make handover  beside make run: two replicas of a job; Enter kills the one that leads
 #   make check  formatting, lints, licences and quick unit tests: for every edit
 #   make test   unit tests, simulators and real nodes on loopback; needs only Rust and a C compiler
 #   make test-all  everything a change must pass; needs root and Docker, and installs the rest

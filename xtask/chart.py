@@ -4,7 +4,7 @@
     python3 -m xtask.chart --check          fails if the files differ from the chart
     python3 -m xtask.chart --check --helm P the same, but renders the chart with the program P
 
-The files do not contain the secrets. docs/kubernetes.md shows how to create them.
+The files do not contain the secrets. docs/key-files.md shows how to create them.
 """
 
 import argparse

@@ -12,7 +12,7 @@
 #
 # Each manager has a service of its own, because it has its own volume and vote.
 # Do not scale managers down: if fewer than a majority remain, they cannot elect
-# a leader. docs/containers.md explains more.
+# a leader. docs/key-files.md explains more.
 
 x-node: &node
   image: ${DUI_IMAGE:-dui}

@@ -148,7 +148,7 @@ dui() {
     docker run --rm --interactive --log-driver none --network none "$DUI_IMAGE" "$@"
 }
 fail_missing() {
-    fail "there is no secret '$1': create it as docs/security.md describes, or unset $2"
+    fail "there is no secret '$1': create it as docs/key-files.md describes, or unset $2"
 }
 suffix=""
 provide_key_files() {

@@ -55,7 +55,7 @@ managers:
   nodeSelector: {}
   tolerations: []
 
-# Workers do everything that managers do, except vote and lead.
+# Workers serve the same API as managers, but neither vote nor store consistent entries.
 workers:
   # Deployment, or DaemonSet for one worker on every Kubernetes node.
   kind: Deployment
