@@ -20,6 +20,8 @@ const SERIALIZABLE: &str = "serializable_read";
 const CORRUPTION: &str = "data_corruption";
 /// A read through the leader succeeds.
 const LINEARIZABLE: &str = "linearizable_read";
+/// A learner of etcd refuses most requests. Ours serve all, so this check never fails.
+const NON_LEARNER: &str = "non_learner";
 
 /// Whether `path` is a page.
 pub(super) fn has(path: &str) -> bool {
@@ -31,7 +33,7 @@ fn checks_of(path: &str) -> Option<&'static [&'static str]> {
     let (all, rest): (&'static [&str], _) = match path.strip_prefix("/livez") {
         Some(rest) => (&[SERIALIZABLE], rest),
         None => (
-            &[CORRUPTION, SERIALIZABLE, LINEARIZABLE],
+            &[CORRUPTION, SERIALIZABLE, LINEARIZABLE, NON_LEARNER],
             path.strip_prefix("/readyz")?,
         ),
     };
@@ -74,6 +76,7 @@ async fn probe(etcd: &Etcd, checks: &[&str], query: &[&str]) -> (bool, String) {
         let fault = match *check {
             SERIALIZABLE => stalled(etcd).await,
             CORRUPTION => corrupt(etcd).await,
+            NON_LEARNER => None,
             _ => has_alarm(etcd).await.err(),
         };
         is_well &= fault.is_none();
@@ -151,7 +154,7 @@ mod tests {
     #[test]
     fn a_probe_has_all_its_checks_or_the_one_that_its_path_names() {
         assert_eq!(checks_of("/livez"), Some(&[SERIALIZABLE][..]));
-        assert_eq!(checks_of("/readyz").map(<[_]>::len), Some(3));
+        assert_eq!(checks_of("/readyz").map(<[_]>::len), Some(4));
         let one = checks_of("/readyz/linearizable_read");
         assert_eq!(one, Some(&[LINEARIZABLE][..]));
         for other in ["/livez/linearizable_read", "/livezz", "/readyz/", "/"] {
