@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 pub enum Role {
     /// The node can vote, and can become the leader.
     Manager,
-    /// The node does everything except voting and leading.
+    /// The node neither votes nor leads. It forwards requests for consistent entries.
     Worker,
 }
 

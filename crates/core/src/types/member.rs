@@ -7,14 +7,13 @@ use std::time::Duration;
 use crate::clock::Timestamp;
 use crate::id::{Incarnation, MessageCounter, NodeId, NodeName, RunId};
 
-/// The role of a node. Only managers can vote and lead. In all other respects, managers and workers
-/// do the same work.
+/// The role of a node. Only managers vote, lead and store the consistent entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Role {
     /// The node votes and can become the leader. This is the default.
     #[default]
     Manager,
-    /// The node does everything except voting and leading.
+    /// The node neither votes nor leads. It forwards requests for consistent entries.
     Worker,
 }
 
