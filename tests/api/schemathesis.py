@@ -5,6 +5,8 @@ Schemathesis (from PyPI) reads /openapi.json of a running node, and creates requ
 from it. It does not send `POST /v1/leave`, because that would end the node.
 """
 
+import os
+import shutil
 import subprocess
 
 from tests.harness import lab, verdict
@@ -15,24 +17,30 @@ ANSWER_S = 70
 
 
 def main(show):
-    lab.need("schemathesis", "pip install schemathesis")
+    tools = lab.out() / "schemathesis"
+    shutil.rmtree(tools, ignore_errors=True)
+    lab.pip("install", "--target", tools, "schemathesis")
+    show.binary = lab.binary()
+    lab.enter_namespace()
     cluster = show.cluster(own_addresses=False)
     node = cluster.start("--discovery", "none")
     cluster.wait("the node is ready", lambda: node.ready, 10)
     # 504 is the documented answer to a write that waits for more members than there are.
     config = show.dir / "schemathesis.toml"
-    config.write_text('[checks.not_a_server_error]\nexpected-statuses = ["2xx", "3xx", "4xx", 504]\n')
+    config.write_text('[checks.not_a_server_error]\nexpected-statuses = ["2xx", "3xx", "4xx", 504]\n'
+                      # No query comes, so each valid request would wait for its whole timeout.
+                      '[[operations]]\ninclude-path = "/v1/queries/{name}/next"\nparameters = { timeout = "10ms" }\n')
     checks = ",".join([
         "not_a_server_error", "status_code_conformance", "content_type_conformance",
         "response_schema_conformance", "negative_data_rejection",
     ])
     run = subprocess.run(
-        ["schemathesis", "--config-file", str(config), "run", f"http://{node.client}/openapi.json",
+        [tools / "bin/schemathesis", "--config-file", config, "run", f"http://{node.client}/openapi.json",
          "--url", f"http://{node.client}", "--checks", checks, "--max-examples", str(EXAMPLES),
          "--exclude-path", "/v1/leave", "--exclude-path", "/v1/watch", "--exclude-path", "/v1/services:hold",
          "--exclude-path", "/v1/leases:watch",
          "--exclude-tag", "health", "--request-timeout", str(ANSWER_S), "--seed", "7"],
-        capture_output=True, text=True, cwd=show.dir)
+        capture_output=True, text=True, cwd=show.dir, env=os.environ | {"PYTHONPATH": str(tools)})
     for line in run.stdout.splitlines():
         show.say(f"     {line}")
     show.must(run.returncode == 0, f"schemathesis is content (exit {run.returncode})")
@@ -40,4 +48,4 @@ def main(show):
 
 
 if __name__ == "__main__":
-    verdict.run("schemathesis", main, limits=["no 5xx, no answer that the document does not describe"])
+    verdict.run("schemathesis", main, namespace=False, limits=["no 5xx, no answer that the document does not describe"])

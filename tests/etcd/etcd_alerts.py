@@ -71,6 +71,7 @@ def main(show):
     for program in "prometheus", "strace":
         lab.need(program, f"apt-get install {program}")
     verdict.peer("prometheus", "sh", "-c", "prometheus --version 2>&1")
+    peers.etcd()
     peers.etcdctl()
     show.binary = lab.binary()
     lab.enter_namespace()

@@ -13,7 +13,6 @@ import json
 import os
 import shutil
 import signal
-import subprocess
 import threading
 import time
 
@@ -150,10 +149,8 @@ class Town(Managers):
     def __init__(self, show, hosts, chance):
         lab.need("strace", "apt-get install strace")
         super().__init__(show, hosts, chance, MANAGERS, wrap=self._with_clock)
-        # The released binary cannot load the library that changes the clock. So
-        # the last manager uses this build, unless the binary is a dynamic one anyway.
-        is_dynamic = b"libc.so" in subprocess.run(["ldd", show.binary], capture_output=True, check=False).stdout
-        self.test_build = show.binary if is_dynamic else lab.test_binary()
+        # For the last manager, whose clock changes.
+        self.test_build = lab.dynamic(show.binary)
         self.clock = show.dir / "clock"
         self.set_clock("+0")
         for host in self.hosts:

@@ -54,8 +54,10 @@ class Joined(nodes.Cluster):
         return pathlib.Path(self.show.dir, f"state{host.number}", "dui")
 
     def argv(self, host: net.Host, *words: object, env: Sequence[str] = ()) -> list[str]:
+        is_preloaded = any(it.startswith("LD_PRELOAD=") for it in env)
+        binary = lab.dynamic(self.show.binary) if is_preloaded else self.show.binary
         return ["/usr/bin/env", f"XDG_STATE_HOME={self.data_dir(host).parent}", "DUI_LOG_FORMAT=json",
-                f"XDG_CONFIG_HOME={self.show.dir}/config{host.number}", *env, self.show.binary, *map(str, words)]
+                f"XDG_CONFIG_HOME={self.show.dir}/config{host.number}", *env, binary, *map(str, words)]
 
     def launch(self, host: net.Host, *words: object, env: Sequence[str] = ()) -> Node:
         """Starts a node, and does not wait for it."""

@@ -128,6 +128,12 @@ def test_binary():
     return str(test_build() / "dui")
 
 
+@functools.cache
+def dynamic(path: str) -> str:
+    """This binary, or the test binary if it is static: that would silently ignore the library that changes clocks."""
+    return path if b"libc.so" in subprocess.run(["ldd", path], capture_output=True).stdout else str(test_binary())
+
+
 def target():
     """The directory for the output of cargo."""
     return pathlib.Path(os.environ.get("CARGO_TARGET_DIR", REPO / "target"))

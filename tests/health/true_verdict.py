@@ -125,8 +125,7 @@ def with_clock(host):
 
 
 def play(show, minutes):
-    # The released binary cannot load the library that changes the clock.
-    show.binary = binary()
+    show.binary = lab.dynamic(binary())
     lab.enter_namespace()
     hosts, chance = net.hosts(show, 5), random.Random(os.environ.get("SOAK_SEED", "1"))
     with faults.disks(show, hosts, faults.ext4):

@@ -102,7 +102,6 @@ class Trials:
 
 
 def main(show: verdict.Show) -> None:
-    # libfaketime needs a dynamic binary.
     show.binary = os.environ.get("DUI_BIN") or lab.test_binary()
     lab.enter_namespace()
     trials = Trials(show)

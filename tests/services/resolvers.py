@@ -77,7 +77,9 @@ def in_docker(show, root):
         (image / "Dockerfile").write_text("FROM scratch\nCOPY busybox /\n")
         containers.docker("build", "--quiet", "--tag", name, image)
         stack.callback(containers.docker, "rmi", name)
-        containers.docker("network", "create", "--internal", "--subnet", f"{subnet}.0/24", name)
+        # On an internal network, some versions of Docker pass no query on to `--dns`.
+        containers.docker("network", "create", "--opt", "com.docker.network.bridge.enable_ip_masquerade=false",
+                          "--subnet", f"{subnet}.0/24", name)
         stack.callback(containers.docker, "network", "rm", name)
         host = containers.docker("run", "--detach", "--network", name, "--ip", f"{subnet}.2", name,
                                  "/busybox", "sleep", "600")
