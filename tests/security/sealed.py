@@ -54,7 +54,6 @@ def main(show):
     packets = sum(frame[12:14] == b"\x08\x00" and frame[23] == 17 and frame[30:34] in alive for frame in frames)
     show.must(dropped >= packets * 0.9, f"of {packets} packets to nodes that live, {dropped} were counted as "
               "seen before or unproven")
-    show.say("     the figures of find-10, vanish and partition are those of clusters with a key")
 
 
 def live(show, hosts, key, end=True):
