@@ -1,4 +1,4 @@
-"""Tests real clients whose `:authority` is no valid URI authority, against `dui run` and an embedded API."""
+"""Tests real clients that connect in odd ways, such as with an `:authority` that is no valid URI authority."""
 
 import json
 import shutil
@@ -66,6 +66,24 @@ class Embedded(Binary):
         stage.spawn([lab.target() / "debug" / "examples" / "etcd"], out=str(out))
         net.wait_for("the address", lambda: out.read_text().endswith("\n"), PATIENCE_S)
         return out.read_text().strip().removeprefix("http://")
+
+
+class Certificates(unittest.TestCase):
+    def test_a_certificate_of_any_kind_is_ignored_by_a_node_without_a_ca_file(self):
+        stage = lab.Stage("certificates", story.binary())
+        self.addCleanup(shutil.rmtree, stage.dir)
+        self.addCleanup(stage.end_processes)
+        tls, files = stage.certificates("localhost")
+        stage.spawn([stage.binary, "run", "--discovery", "none", "--client-port", 7801, "--peer-port", 7802,
+                     "--health-port", 7803, *tls])
+        etcdctl = ("etcdctl", "--endpoints", "https://localhost:7801", "--cacert", files / "ca.pem")
+        net.wait_for("a first write", lambda: run(*etcdctl, "put", "k", "v").returncode == 0, PATIENCE_S)
+        # etcd makes certificates with P-521. Its client sends one even if the node asks for another issuer.
+        for kind in "ec -pkeyopt ec_paramgen_curve:P-521", "ec -pkeyopt ec_paramgen_curve:P-384", "ed25519", "rsa:2048":
+            net.sh("openssl", "req", "-x509", "-newkey", *kind.split(), "-noenc", "-subj", "/CN=other",
+                   "-keyout", files / "other.key", "-out", files / "other.pem")
+            done = run(*etcdctl, "--cert", files / "other.pem", "--key", files / "other.key", "get", "k")
+            self.assertEqual(done.stdout, "k\nv\n", f"{kind}: {done.stderr}")
 
 
 if __name__ == "__main__":

@@ -124,6 +124,12 @@ impl ClientCertVerifier for Clients {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
+        let mut schemes = self.algorithms.supported_schemes();
+        // etcd's client sends its certificate whatever the issuers, and gives up if no scheme fits
+        // its key. Those that etcd makes have P-521, which we cannot verify but can ignore.
+        if self.usual.is_none() {
+            schemes.push(SignatureScheme::ECDSA_NISTP521_SHA512);
+        }
+        schemes
     }
 }
