@@ -175,7 +175,7 @@ checker:
 compat: tools binary checker
 	@python3 -m tests.harness.runner soak $(or $(COMPAT),compat/)
 
-# Every test gets the binary of the packages, also those that otherwise take the debug build.
+# Tests that otherwise take the debug build get the binary of the packages too, except for a node with a wrong clock.
 release-check: tools binary checker image
 	@DUI_BIN="$$(realpath "$(PACKED)")" python3 -m tests.harness.runner release
 

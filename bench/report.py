@@ -5,14 +5,14 @@ The text between `<!-- NAME -->` and `<!-- /NAME -->` is generated. All other te
 
 import pathlib
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from bench import tables, tuning
 from tests.compat.releases import RELEASES
 from tests.harness import lab, plan, runner
 from tests.harness.result import HOLDS, RESULTS, Figure, Result, Samples, release
 
-PAGE, README, TUNING = "docs/benchmarks.md", "README.md", "docs/internals/tuning.md"
+PAGE, README, TUNING, INSTALL = "docs/benchmarks.md", "README.md", "docs/internals/tuning.md", "docs/install.md"
 COMMIT = re.compile("[0-9a-f]{7,40}")
 RELEASE = re.compile("|".join(f"{release.commit}[0-9a-f]*" for release in RELEASES))
 VERSION = re.compile(r"\d+(\.\d+)+")
@@ -75,8 +75,8 @@ def table(rows: Sequence[tables.Row], results: dict[str, Result], with_aims: boo
 
 
 def sweeps(result: Result | None) -> dict[str, str]:
-    """The tables of the page about tuning, and their source."""
-    blocks = {"source": f"The tables are from {link(result, '../../')}: {result.binary}." if result else NOT_RUN}
+    """The tables of the page about tuning."""
+    blocks = {}
     for name, sweep in tuning.SWEEPS.items():
         rows = {value: {it.what.partition(": ")[2]: number(it.ours.median) for it in (result.figures if result else [])
                         if it.what.startswith(f"{name}={value}: ")} for value in sweep.values}
@@ -94,8 +94,8 @@ def code(text: str) -> str:
     return "`" + text.replace("`", "'") + "`"
 
 
-def link(result: Result, root: str = "../") -> str:
-    return f"[{result.name}]({root}{RESULTS}/{result.name}.json)"
+def link(result: Result) -> str:
+    return f"[{result.name}](../{RESULTS}/{result.name}.json)"
 
 
 def sources(rows: Sequence[tables.Row], results: dict[str, Result]) -> str:
@@ -111,9 +111,18 @@ def sources(rows: Sequence[tables.Row], results: dict[str, Result]) -> str:
     return "".join(f"\n\nFrom {', '.join(runs)}: {setup}." for setup, runs in setups.items())
 
 
-def binaries(rows: Sequence[tables.Row], results: dict[str, Result]) -> str:
-    named = dict.fromkeys(results[row.program].binary for row in rows if row.program in results)
-    return f"\n\nMeasured with {' and '.join(named)}." if named else ""
+def measured(programs: Iterable[str], results: dict[str, Result], page: str) -> str:
+    """What follows a table outside the page of benchmarks, which is at `page`."""
+    runs = [results[name] for name in dict.fromkeys(programs) if name in results]
+    if not runs:
+        return ""
+    short = "".join(f" `{run.name}` [**{run.verdict}**]({page}#failures)." for run in runs if run.verdict != HOLDS)
+    return f"\n\nMeasured with {' and '.join(dict.fromkeys(run.binary for run in runs))}.{short}"
+
+
+def build_times(result: Result | None) -> str:
+    rows = [[it.what, number(it.ours.median)] for it in result.figures] if result else [[NOT_RUN, ""]]
+    return markdown([["first call of", f"minutes on {result.hardware}" if result else "minutes"], *rows])
 
 
 def quoted(finding: str) -> str:
@@ -138,6 +147,8 @@ def verdicts(command: str, programs: list[str], results: dict[str, Result]) -> s
         sentences.append(f"With {binary}, {len(own)} ran, and {sum(run.verdict == HOLDS for run in own)} held.")
     if missing := [code(name) for name in programs if name not in results]:
         sentences.append(f"**Not run:** {', '.join(missing)}.")
+    if repeated := [link(run) for run in runs if run.earlier_failures and run.verdict == HOLDS]:
+        sentences.append(f"**Held only when repeated:** {', '.join(repeated)}.")
     if misses := [f"{link(run)} {len(run.misses)}" for run in runs if run.misses]:
         sentences.append(f"Missed aims: {', '.join(misses)}.")
     return "\n".join([" ".join(sentences), "", *(line for run in runs for line in shortfalls(run))]).rstrip()
@@ -197,9 +208,12 @@ class Report:
                     "`make release-check`": [it for it in self.tests if it not in plan.SOAK_ONLY],
                     "The rest of `make soak`": [it for it in self.tests if it in plan.SOAK_ONLY]}
         page["verdicts"] = "\n\n".join(verdicts(command, programs, results) for command, programs in commands.items())
-        readme = {name: table(rows, results, False) + binaries(rows, results) for name, rows in tables.README.items()}
-        blocks = {self.root / PAGE: page, self.root / README: readme, self.root / TUNING: sweeps(results.get("tuning"))}
-        return {path: filled(path, each) for path, each in blocks.items()}
+        headlines = table(tables.README, results, False) + measured((it.program for it in tables.README), results, PAGE)
+        source = measured(["tuning"], results, "../benchmarks.md").lstrip() or NOT_RUN
+        builds = build_times(results.get("make-run")) + measured(["make-run"], results, "benchmarks.md")
+        blocks = {PAGE: page, README: {"figures": headlines},
+                  TUNING: {"source": source, **sweeps(results.get("tuning"))}, INSTALL: {"builds": builds}}
+        return {self.root / name: filled(self.root / name, each) for name, each in blocks.items()}
 
 
 if __name__ == "__main__":

@@ -23,7 +23,7 @@ SHARED = Row("entries-speed", "write to disk, on a host of `dui init`", "shared 
 WORKER = Row("footprint", "an idle worker of 100: anonymous memory")
 MANAGER = Row("footprint", "an idle manager of 3: anonymous memory")
 
-README = {"figures": [CRASH, SILENCE, SUCCESSOR, PUTS, PUT, SHARED, WORKER, MANAGER]}
+README = [CRASH, SILENCE, SUCCESSOR, PUTS, PUT, SHARED, WORKER, MANAGER]
 
 PAGE = {
     "members": [

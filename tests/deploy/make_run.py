@@ -88,6 +88,7 @@ def view_of_three(show, clone, env):
             screen = ESCAPES.sub(b"", output[-20_000:])
             if b"all 3 running nodes see each other" in screen and screen.count(b"alive") >= 3:
                 seen = time.time() - started
+                show.figure("`make run`", "min", [seen / 60])
                 break
         show.say(f"     the last of what `make run` wrote ({len(output)} bytes):")
         for line in ESCAPES.sub(b"", output).decode(errors="replace").splitlines()[-14:]:
@@ -175,9 +176,10 @@ def session(pid):
 
 def installs(show, clone, env):
     """Runs `make install`. The binary goes into the clone, so the user's own dui is not replaced."""
-    root = clone / "target" / "installed"
+    root, started = clone / "target" / "installed", time.time()
     show.passes("`make install` works", *MAKE, "install", cwd=clone, env={**env, "CARGO_INSTALL_ROOT": str(root)})
     show.must((root / "bin" / "dui").is_file(), "`make install` installs bin/dui")
+    show.figure("`make install`", "min", [(time.time() - started) / 60])
 
 
 def tests_are_green(show, clone, env):
@@ -187,7 +189,8 @@ def tests_are_green(show, clone, env):
                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
     for line in result.stdout.splitlines()[-20:]:
         show.say("     | " + line)
-    show.must(result.returncode == 0, f"`make test` passes ({time.time() - started:.0f} s)")
+    show.must(result.returncode == 0, "`make test` passes")
+    show.figure("`make test`", "min", [(time.time() - started) / 60])
 
 
 if __name__ == "__main__":

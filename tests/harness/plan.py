@@ -15,8 +15,8 @@ SOAK_ONLY = frozenset({
 
 #: These fill the machine, or have limits on times that need an idle one. So do all benchmarks.
 ALONE = SOAK_ONLY | {
-    "busy-cpus", "cargo-install", "embed", "etcd-e2e", "full-memory", "make-run", "many-workers", "neighbours",
-    "played-workers", "semver", "waiters",
+    "busy-cpus", "cargo-install", "embed", "etcd-e2e", "full-memory", "make-run", "many-workers", "migrate",
+    "neighbours", "played-workers", "semver", "waiters",
 }
 
 #: These share the images, names and networks of one Docker Engine, so only one of them runs at a time.

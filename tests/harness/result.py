@@ -84,11 +84,13 @@ class Result:
     figures: list[Figure]
     #: The aims that the run did not reach. They do not decide the verdict.
     misses: list[str] = dataclasses.field(default_factory=list)
-    #: The version in the checkout. A simulation has no binary that would print it.
+    #: The version of the binary under test. For a simulation, that of the checkout.
     release: str = ""
     #: The commit that the binary under test is made from, or that it would be made from.
     commit: str = ""
     seconds: int = 0
+    #: What has failed in earlier runs with the same binary.
+    earlier_failures: list[str] = dataclasses.field(default_factory=list)
 
     @property
     def binary(self) -> str:
@@ -116,6 +118,11 @@ class Result:
         if stated != result.verdict:
             raise ValueError(f"{path} says '{stated}', but its checks give '{result.verdict}'")
         return result
+
+
+def latest(name: str, *directories: pathlib.Path) -> Result | None:
+    """The result of a program, from the first directory that has one."""
+    return next((Result.read(path) for it in directories if (path := it / f"{name}.json").exists()), None)
 
 
 def release() -> str:

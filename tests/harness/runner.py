@@ -20,7 +20,7 @@ from collections.abc import Generator
 
 from tests.harness import plan, verdict
 from tests.harness.lab import REPO, out
-from tests.harness.result import HOLDS, RESULTS, Result
+from tests.harness.result import HOLDS, RESULTS, Result, latest
 
 FOLDERS = {"bench": "bench", "soak": "tests"}
 ENTRY = re.compile(r'^if __name__ == "__main__":$.*\b(verdict|cases)\.run\(', re.MULTILINE | re.DOTALL)
@@ -67,8 +67,7 @@ def named(name: str, programs: list[Program]) -> list[Program]:
 
 def held_before(root: pathlib.Path, program: Program, commit: str) -> Result | None:
     """The latest result of a program, if it holds and is of this binary. It may be published already."""
-    paths = (directory / f"{program.name}.json" for directory in (out(), root / RESULTS))
-    result = next((Result.read(path) for path in paths if path.exists()), None)
+    result = latest(program.name, out(), root / RESULTS)
     is_exact = commit and not commit.endswith("+")
     return result if result and is_exact and result.commit == commit and result.verdict == HOLDS else None
 
@@ -116,7 +115,7 @@ def row(program: Program, outcome: str, seconds: float, result: Result | None) -
 
 def run_all(root: pathlib.Path, programs: list[Program], resumes: bool) -> bool:
     """Whether all programs hold. Only an interrupt ends the series early."""
-    commit = verdict.commit() if resumes else ""
+    commit = verdict.under_test()[1] if resumes else ""
     done = {program: result for program in programs if (result := held_before(root, program, commit))}
     rows = [row(program, "held before", result.seconds, result) for program, result in done.items()]
     held, is_quiet = len(done), len(programs) > 1
@@ -126,9 +125,8 @@ def run_all(root: pathlib.Path, programs: list[Program], resumes: bool) -> bool:
         with contextlib.closing(endings(root, [it for it in programs if it not in done], is_quiet)) as ended:
             for program, code, seconds in ended:
                 held += code == 0
-                path = out() / f"{program.name}.json"
                 # A program that fails at its start leaves the result of an earlier run.
-                result = Result.read(path) if code == 0 and path.exists() else None
+                result = latest(program.name, out()) if code == 0 else None
                 rows.append(row(program, OUTCOMES.get(code, f"EXIT {code}"), seconds, result))
                 if is_quiet:
                     print(rows[-1], flush=True)

@@ -124,12 +124,12 @@ class Runner(unittest.TestCase):
         held.write(self.root / RESULTS)
         for commit, command, outcome in [("abc", "soak", "held before +7 s"), ("abc", "soak bad", "FALLS SHORT"),
                                          ("def", "soak", "FALLS SHORT")]:
-            with mock.patch.object(verdict, "commit", return_value=commit):
+            with mock.patch.object(verdict, "under_test", return_value=("", commit)):
                 self.says(command, 1, f"bad +{outcome}")
         for change in {"failures": ["lost"]}, {"trials": ["short"]}, {"commit": "abc+"}, {"commit": ""}:
             later = dataclasses.replace(held, **change)
             later.write(out())
-            with mock.patch.object(verdict, "commit", return_value=later.commit):
+            with mock.patch.object(verdict, "under_test", return_value=("", later.commit)):
                 self.says("soak", 1, "bad +FALLS SHORT")
 
     def test_programs_share_the_machine_only_as_the_plan_allows(self):

@@ -7,7 +7,7 @@ import tempfile
 import unittest
 
 from bench import tables
-from bench.report import PAGE, README, TUNING, Report
+from bench.report import INSTALL, PAGE, README, TUNING, Report
 from tests.compat.releases import RELEASES
 from tests.harness.lab import REPO
 from tests.harness.result import RESULTS, Figure, Result, Samples, release
@@ -29,7 +29,7 @@ class Repository(unittest.TestCase):
 class Generator(unittest.TestCase):
     def setUp(self):
         self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        for name in PAGE, README, TUNING, "bench/entries_speed.py", "bench/members.py", "bench/tuning.py":
+        for name in PAGE, README, TUNING, INSTALL, "bench/entries_speed.py", "bench/members.py", "bench/tuning.py":
             (self.root / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(REPO / name, self.root / name)
         self.report = Report(self.root)
@@ -43,14 +43,14 @@ class Generator(unittest.TestCase):
         return self.publish(figures=[dataclasses.replace(RATE, **changes), *OTHERS])
 
     def test_both_documents_show_a_loss_its_range_and_what_was_not_run(self):
-        page, readme, _ = self.publish()
+        page, readme, *_ = self.publish()
         for text in page, readme:
             self.assertIn("| 57,600/s (50,000–60,000) | Redis: 80,000/s | 0.719, **worse** |", text)
             self.assertIn("crashed process | **not run**", text)
         self.assertIn("**Not run:** `members`", page)
 
     def test_each_table_names_its_binary(self):
-        page, readme, _ = self.publish()
+        page, readme, *_ = self.publish()
         self.assertIn("[entries-speed](../bench/results/entries-speed.json) (redis-server 7.0.15): "
                       f"{BINARY}; 7 cores.\n\n<!-- /shared -->", page)
         self.assertIn(f"Measured with {BINARY}.\n\n<!-- /figures -->", readme)
@@ -74,9 +74,13 @@ class Generator(unittest.TestCase):
 
     def test_a_failure_replaces_a_success(self):
         self.assertIn(f"With {BINARY}, 1 ran, and 1 held", self.publish()[0])
-        page = self.publish(failures=["too slow"])[0]
+        page, readme, *_ = self.publish(failures=["too slow"])
+        self.assertIn("`entries-speed` [**falls short**](docs/benchmarks.md#failures)", readme)
         self.assertRegex(page, r"(?s)1 ran, and 0 held.*falls short\*\*: 1 of 2.*too slow")
         self.assertIn("7.0.15, [**falls short**](#failures)", page)
+
+    def test_a_run_that_held_only_when_repeated_is_named(self):
+        self.assertIn("**Held only when repeated:** [entries-speed]", self.publish(earlier_failures=["lost"])[0])
 
     def test_a_run_that_holds_counts_its_missed_aims(self):
         self.assertRegex(self.publish(misses=["too slow", "too large"])[0], r"Missed aims: .entries-speed.*\) 2\.")

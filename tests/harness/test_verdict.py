@@ -38,7 +38,7 @@ class Verdict(unittest.TestCase):
     def test_a_result_names_what_the_binary_and_the_peer_print(self):
         result = self.play(f"verdict.peer('other', 'echo', 'Other 1.2'); {PASS}", 0)
         self.assertEqual((result.versions, result.peers), (["dui 0.2.0 (3f2a9c0d5e6b+)"], {"other": "Other 1.2"}))
-        self.assertEqual(result.commit, "3f2a9c0d5e6b+")
+        self.assertEqual(result.binary, "dui 0.2.0 (3f2a9c0d5e6b+)")
         self.assertEqual((result.verdict, result.checks, result.figures[0].ours), ("holds", 1, Samples(2, 1, 9, 3)))
 
     def test_an_empty_run_a_missed_limit_and_a_crash_fall_short(self):
@@ -61,6 +61,12 @@ class Verdict(unittest.TestCase):
     def test_a_program_that_cannot_run_leaves_no_earlier_result(self):
         self.play(PASS, 0)
         self.assertIsNone(self.play("raise lab.CannotRun()", 2))
+
+    def test_a_repeated_run_remembers_what_has_failed_with_the_same_binary(self):
+        self.play("show.must(False, 'lost')", 1)
+        self.assertEqual([self.play(PASS, 0).earlier_failures for _ in range(2)], [["lost"], ["lost"]])
+        (self.dir / "dui").write_text("#!/bin/sh\necho 'dui 0.2.0 (0123456789ab)'\n")
+        self.assertEqual(self.play(PASS, 0).earlier_failures, [])
 
     def test_an_edited_verdict_is_refused(self):
         self.play("show.must(False, 'lost')", 1)

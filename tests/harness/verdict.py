@@ -8,7 +8,6 @@ import datetime
 import functools
 import os
 import pathlib
-import re
 import shlex
 import shutil
 import signal
@@ -21,7 +20,7 @@ from collections.abc import Sequence
 
 from tests.harness.lab import REPO, CannotRun, Stage, binary, enter_namespace, out
 from tests.harness.nodes import Cluster, FellShort
-from tests.harness.result import HOLDS, Figure, Result, Samples, hardware, release
+from tests.harness.result import HOLDS, RESULTS, Figure, Result, Samples, hardware, latest, release
 
 FAILURE_CHARS_MAX = 240
 # The reasons why this run is only a trial. See `amount`.
@@ -44,7 +43,10 @@ class Show(Stage):
         self.misses = []
         self.figures = []
         self.checkout = checkout()
-        self.commit = commit()
+        self.release, self.commit = under_test()
+        earlier = latest(name, out(), REPO / RESULTS)
+        is_repeated = earlier and earlier.commit == self.commit
+        self.earlier_failures = earlier.earlier_failures + earlier.failures if earlier and is_repeated else []
         self.began = time.monotonic()
         # If this run is killed, the result of an earlier run must not pass for its own.
         (out() / f"{name}.json").unlink(missing_ok=True)
@@ -149,8 +151,8 @@ class Show(Stage):
             name=self.name, command=shlex.join([*map("=".join, _variables.items()), *command]),
             date=datetime.date.today().isoformat(), hardware=hardware(), versions=list(dict.fromkeys(_versions)),
             checkout=self.checkout, peers=_peers, conditions=self.limits, checks=self.checks, failures=failures,
-            trials=_trials, figures=self.figures, misses=self.misses, release=release(), commit=self.commit,
-            seconds=round(time.monotonic() - self.began))
+            trials=_trials, figures=self.figures, misses=self.misses, release=self.release, commit=self.commit,
+            seconds=round(time.monotonic() - self.began), earlier_failures=self.earlier_failures)
 
     def end(self):
         """Ends every process of the show. Keeps the logs only if the show has failed."""
@@ -244,9 +246,9 @@ def checkout() -> str:
     return subprocess.run(describe, cwd=REPO, capture_output=True, text=True).stdout.strip() or "unknown"
 
 
-def commit() -> str:
-    """The commit that the binary under test is made from, also if it is not built yet. Empty if it is unknown."""
+def under_test() -> tuple[str, str]:
+    """The version of the binary under test and its commit, also if it is not built yet. The commit may be empty."""
     if shutil.which(given := os.environ.get("DUI_BIN", "")):
-        named = re.search(r"\((.+)\)", subprocess.check_output([given, "--version"], text=True))
-        return named[1] if named else ""
-    return subprocess.check_output([REPO / "xtask/commit"], text=True).strip()
+        _, version, *commit = subprocess.check_output([given, "--version"], text=True).split()
+        return version, "".join(commit).strip("()")
+    return release(), subprocess.check_output([REPO / "xtask/commit"], text=True).strip()

@@ -17,12 +17,8 @@ from tests.harness.scales import memory_mib
 
 WORKERS, WATCHES, TTL_S = 5000, 20, 10
 PATIENCE_S = 300
-
-
-def built() -> str:
-    command = ["cargo", "build", "--quiet", "--release", "-p", "dui-node", "--example", "played_workers"]
-    subprocess.run(command, cwd=lab.REPO, check=True)
-    return str(lab.target() / "release" / "examples" / "played_workers")
+# What docs/limits.md asks for.
+MEMORY_MIB_MAX = 400
 
 
 def cpu_s(node: nodes.Node) -> float:
@@ -70,7 +66,8 @@ class Scene:
         self.figure(f"{when}: until all have a later event", "ms", [report["one_ms"]])
         self.figure(f"{when}: until each watch has an event", "ms", [report["all_ms"]])
         self.figure(f"{when}: CPU of each manager, the leader first", "cores", cores)
-        self.figure(f"{when}: memory of each manager", "MiB", [memory_mib(it.process.pid) for it in managers])
+        self.show.judge(f"{when}: memory of each manager", [memory_mib(it.process.pid) for it in managers], "MiB",
+                        worst_max=MEMORY_MIB_MAX)
 
     def figure(self, what: str, unit: str, samples: list[float]) -> None:
         self.show.figure(what, unit, samples)
@@ -98,7 +95,7 @@ class Scene:
 
 
 def main(show: verdict.Show, chosen: argparse.Namespace) -> None:
-    show.binary, program = lab.binary(), chosen.load or built()
+    show.binary, program = lab.binary(), chosen.load or str(lab.example("played_workers"))
     lab.enter_namespace()
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
