@@ -240,6 +240,8 @@ type call struct {
 	never bool
 	// Whether something ends if the request is late.
 	renews bool
+	// Whether it is a further round of a wait for a lock, of which a program can have thousands.
+	waits bool
 	// Whether a follower sends it; see tries.follows.
 	follows bool
 	// If set, the answer has no limit of size or time, but may pause only for this long.
@@ -268,19 +270,26 @@ func do[T any](ctx context.Context, c *Client, request call, timeout time.Durati
 	tries := tries{nodes: c.nodes, began: time.Now().Round(0), follows: request.follows}
 	var sent string
 	for {
+		var answer T
+		var err error
+		attempt, endTurn := ctx, func() {}
+		if request.waits {
+			if attempt, endTurn, err = c.awaitTurn(ctx); err != nil {
+				return answer, err
+			}
+		}
 		address := c.nodes.address()
 		try := func(token string) (T, error) {
 			sent = token
-			return onceWith[T](ctx, c, token, request, address, timeout)
+			return onceWith[T](attempt, c, token, request, address, timeout)
 		}
-		var answer T
-		var err error
 		if tries.unknown != nil && request.headers[requestIDHeader] != "" {
 			// The managers know a request id only together with its caller.
 			answer, err = try(sent)
 		} else {
 			answer, err = authorized(ctx, c, try)
 		}
+		endTurn()
 		if err == nil {
 			return answer, nil
 		}

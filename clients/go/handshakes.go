@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
+	"net/http/httptrace"
 	"sync"
 )
 
@@ -34,4 +35,19 @@ func (h *handshakes) dial(request context.Context, network, address string) (net
 	// The connection serves later requests, so it does not end with this one.
 	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: DefaultTimeout}, Config: h.config}
 	return dialer.DialContext(h.open, network, address)
+}
+
+// awaitTurn lets only few requests wait for a connection at a time. The turn ends when the request with
+// the returned context has one, or by end.
+//
+// Thousands would spend their time limit in the queue for a handshake. Each would then close a good
+// connection and leave a good node, so that the queue would never get shorter.
+func (c *Client) awaitTurn(ctx context.Context) (traced context.Context, end func(), err error) {
+	if !c.life.connecting.take(ctx) {
+		return nil, nil, c.interruption(ctx)
+	}
+	var once sync.Once
+	end = func() { once.Do(c.life.connecting.giveBack) }
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { end() }}
+	return httptrace.WithClientTrace(ctx, trace), end, nil
 }

@@ -39,6 +39,39 @@ func TestABurstOfRequestsBeginsFewHandshakes(t *testing.T) {
 	}
 }
 
+func TestWaitsTakeTurnsOnlyUntilTheyHaveAConnection(t *testing.T) {
+	const waits = 3 * turnsMax
+	var arrived atomic.Int32
+	ctx, cancel := context.WithCancel(soon(t))
+	handshakes := make(chan struct{})
+	node := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		arrived.Add(1)
+		<-ctx.Done()
+	}))
+	node.TLS = &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		select {
+		case <-handshakes:
+		case <-ctx.Done():
+		}
+		return nil, nil
+	}}
+	node.Config.ErrorLog = log.New(io.Discard, "", 0)
+	node.StartTLS()
+	defer node.Close()
+	defer cancel()
+	roots := x509.NewCertPool()
+	roots.AddCert(node.Certificate())
+	client := must(New(node.URL)).WithTLSConfig(&tls.Config{RootCAs: roots})
+	for range [waits]struct{}{} {
+		go func() {
+			_, _ = do[heldLock](ctx, client, call{method: http.MethodPost, path: "/", waits: true}, time.Hour)
+		}()
+	}
+	eventually(t, "all turns are taken", func() bool { return len(client.life.connecting) == turnsMax })
+	close(handshakes)
+	eventually(t, "all wait at the node", func() bool { return arrived.Load() == waits })
+}
+
 func TestRenewalsDoNotWaitBehindOtherRequests(t *testing.T) {
 	// The first handshakes hang, as at a node that is far behind. Later ones are quick.
 	var begun atomic.Int32

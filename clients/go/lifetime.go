@@ -20,6 +20,8 @@ type lifetime struct {
 	// A request needs a connection, and a node limits those of one client. So grants and first
 	// requests for locks take turns. Revocations have their own turns, and wait behind no grant.
 	takes, revocations turns
+	// A wait for a lock has one until its request has a connection; see awaitTurn.
+	connecting turns
 	// Each tied lease has one of the first, and each attempt at a tie has one of the second.
 	ties, tying    turns
 	stopHandshakes context.CancelFunc
@@ -41,7 +43,7 @@ func (c *Client) connect(config *tls.Config) {
 	open, stop := context.WithCancel(context.Background())
 	c.http, c.renewing = newHTTP(open, config), newHTTP(open, config)
 	c.life = &lifetime{
-		takes: make(turns, turnsMax), revocations: make(turns, turnsMax),
+		takes: make(turns, turnsMax), revocations: make(turns, turnsMax), connecting: make(turns, turnsMax),
 		ties: make(turns, tiesMax), tying: make(turns, tyingMax),
 		stopHandshakes: stop, calls: map[context.Context]context.CancelFunc{}, keepers: map[credentials]*keeper{},
 		batches: batches{lanes: map[laneKey]*lane{}, refused: map[string]time.Time{}},

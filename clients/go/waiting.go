@@ -201,6 +201,7 @@ func (w *waiter) ask(ctx context.Context, lease *kept, isFirst bool) (heldLock, 
 	w.query.Set("wait", milliseconds(round))
 	// The client may repeat this request, because a lease has only one place in the queue.
 	request := call{method: http.MethodPost, path: withQuery(w.path, w.query), body: w.value, repeatable: true}
+	request.waits = !isFirst
 	return do[heldLock](ctx, c, request, limit)
 }
 
