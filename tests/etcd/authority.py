@@ -68,8 +68,9 @@ class Embedded(Binary):
         return out.read_text().strip().removeprefix("http://")
 
 
-class Certificates(unittest.TestCase):
-    def test_a_certificate_of_any_kind_is_ignored_by_a_node_without_a_ca_file(self):
+class Handshakes(unittest.TestCase):
+    def start(self):
+        """Starts a manager with TLS. Returns the folder of its certificates, and a command of etcdctl."""
         stage = lab.Stage("certificates", story.binary())
         self.addCleanup(shutil.rmtree, stage.dir)
         self.addCleanup(stage.end_processes)
@@ -78,6 +79,17 @@ class Certificates(unittest.TestCase):
                      "--health-port", 7803, *tls])
         etcdctl = ("etcdctl", "--endpoints", "https://localhost:7801", "--cacert", files / "ca.pem")
         net.wait_for("a first write", lambda: run(*etcdctl, "put", "k", "v").returncode == 0, PATIENCE_S)
+        return files, etcdctl
+
+    def test_a_handshake_has_the_curve_that_the_client_prefers_and_no_second_round(self):
+        self.start()
+        for offered, chosen in ("X25519:P-256:P-384", "X25519"), ("P-256:P-384", "prime256v1"), ("P-384", "secp384r1"):
+            said = net.sh("openssl", "s_client", "-msg", "-groups", offered, "-connect", "127.0.0.1:7801", stdin="")
+            self.assertRegex(said, f"Temp Key: .*{chosen}")
+            self.assertEqual(said.count("ClientHello"), 1, offered)
+
+    def test_a_certificate_of_any_kind_is_ignored_by_a_node_without_a_ca_file(self):
+        files, etcdctl = self.start()
         # etcd makes certificates with P-521. Its client sends one even if the node asks for another issuer.
         for kind in "ec -pkeyopt ec_paramgen_curve:P-521", "ec -pkeyopt ec_paramgen_curve:P-384", "ed25519", "rsa:2048":
             net.sh("openssl", "req", "-x509", "-newkey", *kind.split(), "-noenc", "-subj", "/CN=other",

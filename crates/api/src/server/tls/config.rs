@@ -20,7 +20,7 @@ use rustls::server::{
 };
 use rustls::sign::CertifiedKey;
 use rustls::version::{TLS12, TLS13};
-use rustls::{RootCertStore, ServerConfig, SupportedProtocolVersion};
+use rustls::{NamedGroup, RootCertStore, ServerConfig, SupportedProtocolVersion};
 use webpki::{BorrowedCertRevocationList, CertRevocationList, EndEntityCert, KeyUsage};
 
 use super::clients::Clients;
@@ -30,10 +30,13 @@ use super::stream::HTTP2;
 /// The protocols that clients can choose. The preferred one comes first.
 const PROTOCOLS: [&[u8]; 2] = [HTTP2, b"http/1.1"];
 
+const SLOW_GROUP: NamedGroup = NamedGroup::secp384r1;
+
 /// The TLS settings of a node's client port. Clones are cheap.
 #[derive(Clone)]
 pub struct Tls {
-    config: Arc<ServerConfig>,
+    /// Without the key exchange by P-384, and with it. See [`Tls::config`].
+    configs: [Arc<ServerConfig>; 2],
     pub(super) clients: Arc<Clients>,
     parts: Arc<Parts>,
     expires_at: SystemTime,
@@ -109,13 +112,17 @@ impl Tls {
 
     /// These settings, but whoever asks for a name of the cluster's own authority gets `issued`.
     pub(crate) fn beside(&self, issued: &Self) -> Self {
-        let mut config = ServerConfig::clone(&self.config);
-        config.cert_resolver = Arc::new(Both {
+        let both = Arc::new(Both {
             own: self.parts.pair.clone(),
             issued: issued.parts.pair.clone(),
         });
+        let configs = self.configs.each_ref().map(|config| {
+            let mut config = ServerConfig::clone(config);
+            config.cert_resolver = both.clone();
+            Arc::new(config)
+        });
         Self {
-            config: config.into(),
+            configs,
             expires_at: if self.has_certificate() { self } else { issued }.expires_at,
             ..self.clone()
         }
@@ -204,9 +211,9 @@ impl Tls {
         expires_at: SystemTime,
     ) -> Result<Self, String> {
         let provider = Arc::new(provider());
-        let builder = ServerConfig::builder_with_provider(provider.clone());
-        let builder = builder.with_protocol_versions(&parts.versions);
-        let builder = builder.expect("the provider has ciphers of both versions");
+        let mut quick = CryptoProvider::clone(&provider);
+        quick.kx_groups.retain(|it| it.name() != SLOW_GROUP);
+        let providers = [Arc::new(quick), provider.clone()];
         let algorithms = provider.signature_verification_algorithms;
         let clients = parts.roots.clone().map(|roots| {
             let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider);
@@ -217,17 +224,23 @@ impl Tls {
         });
         let clients = clients.transpose().map_err(|why| why.to_string())?;
         let clients = Arc::new(Clients::new(clients, parts.given.clone(), algorithms));
-        let builder = builder.with_client_cert_verifier(clients.clone());
-        let pair = Both {
+        let pair = Arc::new(Both {
             own: parts.pair.clone(),
             issued: None,
-        };
-        let mut config = builder.with_cert_resolver(Arc::new(pair));
-        config.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).into();
-        config.session_storage = Arc::new(NoServerSessionStorage {});
-        config.send_tls13_tickets = 0;
+        });
+        let configs = providers.map(|provider| {
+            let mut config = ServerConfig::builder_with_provider(provider)
+                .with_protocol_versions(&parts.versions)
+                .expect("the provider has ciphers of both versions")
+                .with_client_cert_verifier(clients.clone())
+                .with_cert_resolver(pair.clone());
+            config.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).into();
+            config.session_storage = Arc::new(NoServerSessionStorage {});
+            config.send_tls13_tickets = 0;
+            Arc::new(config)
+        });
         Ok(Self {
-            config: Arc::new(config),
+            configs,
             clients,
             parts,
             expires_at,
@@ -240,8 +253,17 @@ impl Tls {
         self.expires_at
     }
 
-    pub(super) fn config(&self) -> Arc<ServerConfig> {
-        self.config.clone()
+    /// The settings for a client. `rustls` would choose P-384 whenever a client knows it. That
+    /// takes a second round trip and many times the work, and protects no better than our keys do.
+    /// So only a client that prefers P-384 gets it.
+    pub(super) fn config(&self, hello: &ClientHello<'_>) -> Arc<ServerConfig> {
+        let [quick, whole] = &self.configs;
+        let known = &whole.crypto_provider().kx_groups;
+        let mut offered = hello.named_groups().unwrap_or_default().iter();
+        match offered.find(|&&group| known.iter().any(|it| it.name() == group)) {
+            Some(&SLOW_GROUP) => whole.clone(),
+            _ => quick.clone(),
+        }
     }
 
     /// Whether this certificate chain is valid at `began`, the start of the connection.

@@ -8,11 +8,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustls::server::Acceptor;
 use rustls::{CertificateError, Error, PeerIncompatible};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::LazyConfigAcceptor;
 
 use super::config::Tls;
 use super::name::Names;
@@ -50,8 +51,9 @@ async fn begin(tls: &Tls, stream: TcpStream) -> io::Result<Begun> {
     if first != [RECORD] {
         return Ok(Begun::plain(stream));
     }
-    let agreed = TlsAcceptor::from(tls.config()).accept(stream);
-    let stream = match agreed.into_fallible().await {
+    let begun = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
+    let config = tls.config(&begun.client_hello());
+    let stream = match begun.into_stream(config).into_fallible().await {
         Ok(stream) => Stream::Tls(Box::new(stream)),
         Err((error, stream)) => {
             if invalid_certificate(&error).is_some() {
