@@ -28,6 +28,7 @@ pub struct Holding {
     pub key: Option<String>,
     /// The fencing token of the lock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(format = "uint64"))]
     pub token: Option<u64>,
 }
 
