@@ -202,7 +202,7 @@ async fn probes_need_no_token_and_the_metrics_count_a_refused_call() {
         get("/readyz?verbose", "")
             .await
             .1
-            .ends_with("linearizable_read ok\nok\n")
+            .ends_with("linearizable_read ok\n[+]non_learner ok\nok\n")
     };
     eventually("the node is ready", ready).await;
     refusal(&ann.app, PUT, Some(("token", "read")), HERE).await;
