@@ -131,8 +131,8 @@ def run_all(root: pathlib.Path, programs: list[Program], resumes: bool) -> bool:
                 if is_quiet:
                     print(rows[-1], flush=True)
     except KeyboardInterrupt:
-        rows.append("interrupted")
-    print("", *rows, f"{held} of {len(programs)} hold", sep="\n")
+        print("interrupted")
+    print("", *sorted(rows), f"{held} of {len(programs)} hold", sep="\n")
     return held == len(programs)
 
 
