@@ -6,10 +6,12 @@ import asyncio
 import json
 import os
 import pathlib
+import socket
 import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
 from typing import Any
 
 import dui
@@ -425,3 +427,26 @@ def test_a_silent_node_gets_no_more_calls_than_the_limit_and_releases_pass_them(
                 asyncio.run(story(node))
     finally:
         go_on.set()
+
+
+@pytest.mark.parametrize(("scheme", "expected"), [("https", 64), ("http", 100)])
+def test_waits_take_turns_only_until_they_have_a_connection(scheme, expected) -> None:
+    """The node never answers, so no handshake ends."""
+    with socket.create_server(("127.0.0.1", 0), backlog=128) as node, ExitStack() as stack:
+        node.setblocking(False)
+        accepted = []
+
+        def connections():
+            with suppress(BlockingIOError):
+                while True:
+                    accepted.append(stack.enter_context(node.accept()[0]))
+            return len(accepted)
+
+        async def story() -> None:
+            async with dui.AsyncClient(f"{scheme}://127.0.0.1:{node.getsockname()[1]}") as client:
+                waits = asyncio.gather(*(client.next_query("q", 60) for _ in range(100)), return_exceptions=True)
+                await asyncio.to_thread(eventually, "they connect", lambda: connections() >= expected)
+                assert connections() == expected
+            await waits
+
+        asyncio.run(story())

@@ -30,6 +30,8 @@ pub(crate) struct Call {
     pub(crate) body: Bytes,
     /// Whether the request is idempotent, so that the client can safely repeat it.
     pub(crate) repeatable: bool,
+    /// Whether it stays at its node for a while, as thousands of its kind can at once.
+    pub(crate) waits: bool,
     /// If set, this is sent instead of the client's present token.
     pub(crate) token: Option<HeaderValue>,
     /// If set, the call can travel in a batch.
@@ -45,6 +47,7 @@ impl Call {
             path: path.into(),
             headers: Vec::new(),
             body: Bytes::new(),
+            waits: false,
             token: None,
             purpose: None,
         }

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::{Body, Incoming};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue};
-use hyper::{Method, Response, StatusCode};
+use hyper::{Method, Request, Response, StatusCode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -464,6 +464,7 @@ impl Client {
     ) -> Result<T, Error> {
         let mut tries = self.nodes.tries();
         loop {
+            let turn = self.turn_to_connect(&call).await;
             // The managers know a request id only together with its caller.
             let keeps_token =
                 tries.are_in_doubt() && call.headers.iter().any(|it| it.0 == REQUEST_ID);
@@ -472,10 +473,14 @@ impl Client {
             }
             let address = self.nodes.current().to_owned();
             let answer = async {
-                match call.purpose() {
-                    Some(purpose) => self.exchange_small(&call, purpose, &address, timeout).await,
-                    None => body(self.send(&call, &address).await?, &address).await,
-                }
+                let response = match (call.purpose(), turn) {
+                    (Some(it), _) => {
+                        return self.exchange_small(&call, it, &address, timeout).await;
+                    }
+                    (None, Some(turn)) => self.send_in(turn, &call, &address).await?,
+                    (None, None) => self.send(&call, &address).await?,
+                };
+                body(response, &address).await
             };
             let answer = match within(timeout, &address, answer).await {
                 Ok(body) => parse(body, &address),
@@ -533,6 +538,16 @@ impl Client {
         address: &str,
     ) -> Result<Response<Incoming>, Error> {
         let response = self.round_trip(payload, call, address).await?;
+        self.success(response, call, address).await
+    }
+
+    /// Converts a response whose status is not 2xx to an error.
+    pub(crate) async fn success(
+        &self,
+        response: Response<Incoming>,
+        call: &Call,
+        address: &str,
+    ) -> Result<Response<Incoming>, Error> {
         if response.status().is_success() {
             return Ok(response);
         }
@@ -552,7 +567,17 @@ impl Client {
         call: &Call,
         address: &str,
     ) -> Result<Response<Incoming>, Error> {
-        let mut request = call.request(payload, address)?;
+        self.transmit(call.request(payload, address)?, call, address)
+            .await
+    }
+
+    /// Adds the token to the request of `call`, and sends it.
+    pub(crate) async fn transmit(
+        &self,
+        mut request: Request<Payload>,
+        call: &Call,
+        address: &str,
+    ) -> Result<Response<Incoming>, Error> {
         if let Some(token) = call.token.clone().or_else(|| self.token.header()) {
             request.headers_mut().insert(AUTHORIZATION, token);
         }

@@ -27,6 +27,8 @@ pub(crate) struct Keepers {
     /// Turns for grants, and for first requests for a lock.
     pub(crate) takes: Semaphore,
     pub(crate) releases: Semaphore,
+    /// Turns for waits that have no connection yet.
+    pub(crate) connecting: Semaphore,
     pub(crate) ties: Semaphore,
     pub(crate) tying: Semaphore,
     pub(crate) batches: Batches,
@@ -38,6 +40,7 @@ impl Default for Keepers {
             running: Mutex::default(),
             takes: Semaphore::new(AT_ONCE),
             releases: Semaphore::new(AT_ONCE),
+            connecting: Semaphore::new(AT_ONCE),
             ties: Semaphore::new(TIES_MAX),
             tying: Semaphore::new(TYING_MAX),
             batches: Batches::default(),

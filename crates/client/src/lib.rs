@@ -28,6 +28,7 @@ mod call;
 mod client;
 mod clock;
 mod connect;
+mod connecting;
 mod consistent;
 mod consistent_entry;
 mod consistent_follow;

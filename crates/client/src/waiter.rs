@@ -185,7 +185,8 @@ impl Waiter<'_> {
         let wait = format!("{}ms", round.as_micros().div_ceil(1_000));
         let parameters = [("lease", Some(&*id)), ("wait", Some(&wait))];
         let call = Call::new(Method::POST, query(self.request.path, &parameters));
-        let call = call.body(self.request.value.to_vec()).repeatable();
+        let mut call = call.body(self.request.value.to_vec()).repeatable();
+        call.waits = !round.is_zero();
         self.client.json(call, time).await
     }
 

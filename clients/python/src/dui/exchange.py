@@ -61,6 +61,8 @@ class Call:
     has_id: bool = False
     # Whether the node delays its answer on purpose. Such a call does not count as a short request.
     waits: bool = False
+    # It is called as soon as a try has an open connection.
+    on_connection: Callable[[], None] = lambda: None
     # Whether it renews or ends a lease. Such calls take turns only among themselves.
     is_urgent: bool = False
     # Whether the caller tries again itself. Then a failure only turns the client to the next node.
@@ -96,12 +98,14 @@ class Exchange:
         """Sends a call. Returns the result of `receive` for the answer."""
         pool, ticket, request_id = self._pool.get(), Signal(), None
         scope = call.scope or pool.process.scope()
-        turns = pool.urgent_turns if call.is_urgent else pool.turns
+        turns = pool.connecting_turns if call.waits else pool.urgent_turns if call.is_urgent else pool.turns
         # The calls before it may have to try each node.
         patience, is_answered = call.timeout * self.nodes.count, False
         try:
-            if not call.waits and not await turns.admit(ticket, scope, patience, call.until):
+            if not await turns.admit(ticket, scope, patience, call.until):
                 raise Timeout(self.nodes.current, "the time that this call has waited for its turn")
+            if call.waits:
+                call = replace(call, on_connection=partial(turns.leave, ticket, is_answered=True))
             if call.has_id and REQUEST_ID not in call.headers:
                 request_id = self.request_ids.take()
                 call = replace(call, headers={**call.headers, REQUEST_ID: str(request_id)})
@@ -112,9 +116,7 @@ class Exchange:
             is_answered = not problem.may_pass
             raise
         finally:
-            if is_answered and not call.waits:
-                turns.answered = now()
-            turns.leave(ticket)
+            turns.leave(ticket, is_answered)
             if request_id and not pool.process.is_inherited:
                 self.request_ids.give_back(request_id)
 
@@ -225,6 +227,7 @@ class Exchange:
             with explained(connection, limit):
                 if not connection.is_open:
                     await connection.open(self._context, self.server_name, now() + min(limit, CONNECT_S_MAX))
+                call.on_connection()
                 head = await connection.request(
                     call.method, call.path, {**headers, **call.headers}, call.body, body.until
                 )

@@ -24,6 +24,9 @@ class Pool:
         self.process = process
         self.turns = Turns(process, REQUESTS_MAX)
         self.urgent_turns = Turns(process, REQUESTS_MAX)
+        # A call that waits has a turn until it has a connection. Thousands of handshakes at once
+        # would all time out, and keep the renewals waiting.
+        self.connecting_turns = Turns(process, REQUESTS_MAX)
         self.batches = Batches(process)
         # Reentrant, because a signal handler or the garbage collector can end a request.
         self._mutex = threading.RLock()

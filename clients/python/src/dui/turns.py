@@ -14,7 +14,7 @@ class Turns:
         self._process = process
         self._at_once = at_once
         # When a node last answered such a request.
-        self.answered = 0.0
+        self._answered = 0.0
         # Reentrant, because a signal handler or the garbage collector can end a request.
         self._mutex = threading.RLock()
         self._admitted: set[Signal] = set()
@@ -31,11 +31,13 @@ class Turns:
             self._queue[ticket] = None
             self._advance()
         began = now()
-        while not ticket.is_set and now() < (limit := min(max(began, self.answered) + patience, until)):
+        while not ticket.is_set and now() < (limit := min(max(began, self._answered) + patience, until)):
             await scope.wait(ticket, limit)
         return ticket.is_set
 
-    def leave(self, ticket: Signal) -> None:
+    def leave(self, ticket: Signal, is_answered: bool = False) -> None:
+        if is_answered:
+            self._answered = now()
         if not self._process.is_inherited:
             with self._mutex:
                 self._queue.pop(ticket, None)
