@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: dui
     app.kubernetes.io/name: dui
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
 spec:
   maxUnavailable: 1
   # A manager that is not ready must not prevent that its host is drained.

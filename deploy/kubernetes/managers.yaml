@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: dui
     app.kubernetes.io/name: dui
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
 spec:
   serviceName: dui-nodes
   replicas: 3
@@ -24,7 +24,7 @@ spec:
         app.kubernetes.io/component: manager
         app.kubernetes.io/instance: dui
         app.kubernetes.io/name: dui
-        app.kubernetes.io/version: 0.4.0
+        app.kubernetes.io/version: 0.5.0
     spec:
       # dui does not use the API of Kubernetes.
       automountServiceAccountToken: false
@@ -62,7 +62,7 @@ spec:
                     app.kubernetes.io/component: manager
       containers:
         - name: dui
-          image: dui:0.4.0
+          image: dui:0.5.0
           imagePullPolicy: IfNotPresent
           args: ["run", "--token-file", "/secrets/tokens"]
           env:

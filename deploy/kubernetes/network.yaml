@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: dui
     app.kubernetes.io/name: dui
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
 spec:
   podSelector:
     matchLabels:

@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/component: nodes
     app.kubernetes.io/instance: dui
     app.kubernetes.io/name: dui
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
 spec:
   clusterIP: None
   # A node only becomes ready after it has found other nodes. So the name must
@@ -30,7 +30,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: dui
     app.kubernetes.io/name: dui
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
 spec:
   type: ClusterIP
   selector:

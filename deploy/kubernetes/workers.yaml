@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: dui
     app.kubernetes.io/name: dui
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
 spec:
   replicas: 2
   selector:
@@ -20,7 +20,7 @@ spec:
         app.kubernetes.io/component: worker
         app.kubernetes.io/instance: dui
         app.kubernetes.io/name: dui
-        app.kubernetes.io/version: 0.4.0
+        app.kubernetes.io/version: 0.5.0
     spec:
       # dui does not use the API of Kubernetes.
       automountServiceAccountToken: false
@@ -46,7 +46,7 @@ spec:
               app.kubernetes.io/component: worker
       containers:
         - name: dui
-          image: dui:0.4.0
+          image: dui:0.5.0
           imagePullPolicy: IfNotPresent
           args: ["run", "--token-file", "/secrets/tokens"]
           env:

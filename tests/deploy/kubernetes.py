@@ -209,7 +209,7 @@ def adopt(reader, old):
                 reader.type("kubectl rollout status statefulset/dui-manager", "kubectl rollout status deployment/dui-worker")
                 reader.proof_is("optional")
                 cluster.until(command, lambda said: "it is safe to demand the proof" in said)
-            reader.type(command.replace("=TAG", "=0.4.0"))
+            reader.type(command.replace("=TAG", "=0.5.0"))
         reader.proof_is("demanded")
         reader.show.must((reader.voters(3), cluster.sh(f"{ASK} get kept --consistent")) == (before, "yes"),
                          "after the adoption, the cluster has the same voters and entries")
