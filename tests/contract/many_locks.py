@@ -32,7 +32,8 @@ def waits(it: Part) -> None:
         leads, rival = it.holds(verb="elect"), block(scene, names)
         for name in names:
             it.send("lock", name, TTL)
-        it.until("all wait", lambda: scene.ask("GET", f"/v1/consistent:count?prefix={prefix}")["count"] == 2 * LOCKS, 120)
+        places = f"/v1/consistent:count?prefix={prefix}"
+        it.until("all wait", lambda: scene.ask("GET", places)["count"] == 2 * LOCKS, 120)
         after_all = int(it.gets(it.holds()).rest)
         scene.reset_connections()
         scene.outlast(TTL)

@@ -4,7 +4,7 @@ A long test that is not named here runs in `make release-check`, beside others.
 """
 
 #: Most long tests wait for timers and use little of two cores.
-AT_ONCE = 3
+AT_ONCE = 6
 
 #: These search for a long time. `make test-all` or `make release-check` has a shorter search of each kind.
 SOAK_ONLY = frozenset({
@@ -15,9 +15,12 @@ SOAK_ONLY = frozenset({
 
 #: These fill the machine, or have limits on times that need an idle one. So do all benchmarks.
 ALONE = SOAK_ONLY | {
-    "busy-cpus", "cargo-install", "embed", "etcd-e2e", "full-memory", "make-run", "many-workers", "migrate",
-    "neighbours", "played-workers", "semver", "waiters",
+    "busy-cpus", "etcd-e2e", "full-memory", "make-run", "many-locks", "many-workers", "migrate", "neighbours",
+    "played-workers", "waiters",
 }
+
+#: These compile for long. They begin first, one at a time, and get the processor time that the others leave.
+BUILDS = frozenset({"cargo-install", "embed"})
 
 #: These share the images, names and networks of one Docker Engine, so only one of them runs at a time.
 DOCKER = frozenset({"compose", "deb", "dist", "example", "kubernetes", "matrix", "resolvers", "vault-nomad"})

@@ -75,20 +75,26 @@ def held_before(root: pathlib.Path, program: Program, commit: str) -> Result | N
 def fits(program: Program, running: list[Program]) -> bool:
     together = [program, *running]
     return not running or (len(together) <= plan.AT_ONCE and not any(it.is_alone for it in together)
-                           and sum(it.name in plan.DOCKER for it in together) <= 1)
+                           and all(sum(it.name in kind for it in together) <= 1 for kind in (plan.DOCKER, plan.BUILDS)))
 
 
 def start(root: pathlib.Path, program: Program, is_quiet: bool) -> subprocess.Popen[bytes]:
     with open(out() / f"{program.name}.log", "wb") if is_quiet else contextlib.nullcontext() as log:
         # In its own session, the program gets one signal for Ctrl-C. A second one would interrupt its cleanup.
-        return subprocess.Popen([sys.executable, "-m", program.module], cwd=root, start_new_session=True,
-                                stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        process = subprocess.Popen([sys.executable, "-m", program.module], cwd=root, start_new_session=True,
+                                   stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+    if program.name in plan.BUILDS:
+        os.setpriority(os.PRIO_PROCESS, process.pid, 19)
+        # If the kernel groups processes by session, that priority counts only within the session.
+        with contextlib.suppress(OSError):
+            pathlib.Path(f"/proc/{process.pid}/autogroup").write_text("19")
+    return process
 
 
 def endings(root: pathlib.Path, programs: list[Program],
             is_quiet: bool) -> Generator[tuple[Program, int, float], None, None]:
     """Runs the programs. Yields each one as it ends, with its exit code and its seconds."""
-    waiting = sorted(programs, key=lambda it: it.is_alone)
+    waiting = sorted(programs, key=lambda it: (it.is_alone, it.name not in plan.BUILDS))
     running: dict[Program, tuple[subprocess.Popen[bytes], float]] = {}
     try:
         while waiting or running:

@@ -44,7 +44,7 @@ class Programs(unittest.TestCase):
             self.assertEqual(names, [program.name])
 
     def test_the_plan_names_only_programs(self):
-        self.assertEqual((plan.ALONE | plan.DOCKER) - {program.name for program in PROGRAMS}, set())
+        self.assertEqual((plan.ALONE | plan.DOCKER | plan.BUILDS) - {program.name for program in PROGRAMS}, set())
 
     def test_the_readme_has_each_program_once_and_in_its_part(self):
         tests = (REPO / "tests/README.md").read_text()
@@ -138,9 +138,16 @@ class Runner(unittest.TestCase):
             return runner.fits(first, others)
 
         self.assertTrue(fits("members") and fits("busy-cpus") and fits("compose", "news", "clocks"))
-        for names in [("members", "news"), ("news", "busy-cpus"), ("compose", "matrix"),
+        for names in [("members", "news"), ("news", "busy-cpus"), ("compose", "matrix"), ("embed", "cargo-install"),
                       ("news", *["clocks"] * plan.AT_ONCE)]:
             self.assertFalse(fits(*names), names)
+
+    def test_a_build_gives_way_to_the_other_programs(self):
+        (self.root / "tests/a/embed.py").write_text("import signal\nsignal.pause()\n")
+        process = runner.start(self.root, runner.Program(pathlib.Path("tests/a/embed.py"), ""), is_quiet=True)
+        self.addCleanup(process.wait)
+        self.addCleanup(process.kill)
+        self.assertEqual(os.getpriority(os.PRIO_PROCESS, process.pid), 19)
 
     def test_an_interrupt_ends_each_program_that_runs(self):
         os.mkfifo(pipe := self.root / "started")
