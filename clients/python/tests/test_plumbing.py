@@ -17,6 +17,7 @@ from typing import Any
 import dui
 import pytest
 from cluster import eventually
+from dui.exchange import Body, Call
 from dui.lock import may_pass
 from dui.waiting import now
 from impostor import Impostor, as_node
@@ -444,7 +445,9 @@ def test_waits_take_turns_only_until_they_have_a_connection(scheme, expected) ->
 
         async def story() -> None:
             async with dui.AsyncClient(f"{scheme}://127.0.0.1:{node.getsockname()[1]}") as client:
-                waits = asyncio.gather(*(client.next_query("q", 60) for _ in range(100)), return_exceptions=True)
+                call = Call("POST", "/", 60, True, waits=True, is_single=True)
+                rounds = (client._exchange.ask(call, Body.whole) for _ in range(100))
+                waits = asyncio.gather(*rounds, return_exceptions=True)
                 await asyncio.to_thread(eventually, "they connect", lambda: connections() >= expected)
                 assert connections() == expected
             await waits

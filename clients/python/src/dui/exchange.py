@@ -60,6 +60,7 @@ class Call:
     # Whether it gets a request id, so that the managers do it only once.
     has_id: bool = False
     # Whether the node delays its answer on purpose. Such a call does not count as a short request.
+    # With `is_single`, it has a turn until it has a connection.
     waits: bool = False
     # It is called as soon as a try has an open connection.
     on_connection: Callable[[], None] = lambda: None
@@ -101,10 +102,12 @@ class Exchange:
         turns = pool.connecting_turns if call.waits else pool.urgent_turns if call.is_urgent else pool.turns
         # The calls before it may have to try each node.
         patience, is_answered = call.timeout * self.nodes.count, False
+        # A wait with several tries would need a turn for each.
+        takes_turn = call.is_single or not call.waits
         try:
-            if not await turns.admit(ticket, scope, patience, call.until):
+            if takes_turn and not await turns.admit(ticket, scope, patience, call.until):
                 raise Timeout(self.nodes.current, "the time that this call has waited for its turn")
-            if call.waits:
+            if takes_turn and call.waits:
                 call = replace(call, on_connection=partial(turns.leave, ticket, is_answered=True))
             if call.has_id and REQUEST_ID not in call.headers:
                 request_id = self.request_ids.take()

@@ -24,7 +24,7 @@ class Pool:
         self.process = process
         self.turns = Turns(process, REQUESTS_MAX)
         self.urgent_turns = Turns(process, REQUESTS_MAX)
-        # A call that waits has a turn until it has a connection. Thousands of handshakes at once
+        # A round of a wait has a turn until it has a connection. Thousands of handshakes at once
         # would all time out, and keep the renewals waiting.
         self.connecting_turns = Turns(process, REQUESTS_MAX)
         self.batches = Batches(process)

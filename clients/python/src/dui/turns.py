@@ -13,7 +13,7 @@ class Turns:
     def __init__(self, process: Process, at_once: int) -> None:
         self._process = process
         self._at_once = at_once
-        # When a node last answered such a request.
+        # When a node last answered such a request, or the handshake of a wait.
         self._answered = 0.0
         # Reentrant, because a signal handler or the garbage collector can end a request.
         self._mutex = threading.RLock()
