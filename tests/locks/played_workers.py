@@ -17,7 +17,7 @@ from tests.harness.scales import memory_mib
 
 WORKERS, WATCHES, TTL_S = 5000, 20, 10
 PATIENCE_S = 300
-# What docs/limits.md asks for.
+# What docs/limits.md asks for, in addition to the memory of a manager without workers.
 MEMORY_MIB_MAX = 400
 
 
@@ -30,6 +30,7 @@ class Scene:
         self.show, self.count, self.cluster = show, count, show.cluster(data=True)
         for _ in range(3):
             self.cluster.start("--expect", 3, role="manager")
+        self.idle_mib = min(memory_mib(it.process.pid) for it in self.managers())
         command = [program, self.managers()[0].peer, str(count), str(WATCHES)]
         self.load = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
 
@@ -66,8 +67,8 @@ class Scene:
         self.figure(f"{when}: until all have a later event", "ms", [report["one_ms"]])
         self.figure(f"{when}: until each watch has an event", "ms", [report["all_ms"]])
         self.figure(f"{when}: CPU of each manager, the leader first", "cores", cores)
-        self.show.judge(f"{when}: memory of each manager", [memory_mib(it.process.pid) for it in managers], "MiB",
-                        worst_max=MEMORY_MIB_MAX)
+        added = [memory_mib(it.process.pid) - self.idle_mib for it in managers]
+        self.show.judge(f"{when}: additional memory of each manager", added, "MiB", worst_max=MEMORY_MIB_MAX)
 
     def figure(self, what: str, unit: str, samples: list[float]) -> None:
         self.show.figure(what, unit, samples)
