@@ -163,7 +163,6 @@ def lose_quorum(reader):
     reader.replace(2, 3, 4)
     reader.cluster.until(f"! {ASK} leader")
     reader.type(*reader.commands("recover --quorum"))
-    reader.replace(1, 2, 3, 4)
     reader.voters(5)
     reader.show.must(reader.cluster.until(f"{ASK} get kept --consistent") == "yes", "the entries are recovered")
 
