@@ -32,6 +32,7 @@ LEFT_OUT = {
     "no_secret_is_in_a_log": OWN_CLUSTER,
     "directory_of_another_cluster": "it replaces the only manager by that of another cluster",
     "answers_are_those_of_consul": "it compares the catalog with that of a Consul of one node",
+    "has_the_fields_of_consul": "it compares its answers with those of a Consul of one node",
     "show_managers_as_servers": "it asks all nodes on one host",
     "voter.*service_that_is_down": "it needs a ready node, and a voter without the log is unready",
     "voter.*init_twice": "its manager must be the one of `dui init`, which leads",
