@@ -169,6 +169,24 @@ func TestALockWhoseFirstAnswerIsNotHeardIsGivenUp(t *testing.T) {
 	}
 }
 
+func TestAnOlderNodeAtItsLimitIsNotAskedAgainForTheRouteThatItLacks(t *testing.T) {
+	nodes, _ := startLed(t, "ann")
+	var entries, grants atomic.Int64
+	client := clientAt(t, front(t, nodes[0], func(w http.ResponseWriter, r *http.Request, node http.Handler) {
+		switch {
+		case strings.HasSuffix(r.URL.Path, "/enter"):
+			entries.Add(1)
+			refuse(w, 404, CodeUnknownPath)
+		case r.URL.Path == "/v1/leases" && grants.Add(1) == 1:
+			refuse(w, 429, CodeTooManyRequests)
+		default:
+			node.ServeHTTP(w, r)
+		}
+	}))
+	must(0, must(client.Lock(soon(t), "a", nil)).Release(soon(t)))
+	prints(t, "1", entries.Load())
+}
+
 func TestALockWhoseAnswerIsLostIsFoundThroughAnOlderNode(t *testing.T) {
 	nodes, _ := startLed(t, "ann")
 	var entries atomic.Int64

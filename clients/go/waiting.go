@@ -110,8 +110,9 @@ func awaitAbandoned(ctx context.Context, begun *revocation) {
 // no node answers, so that a wrong address shows at once.
 func (w *waiter) grant(ctx context.Context, isFirst bool) (lease *kept, held *heldLock, err error) {
 	for failures := 1; ; failures++ {
-		// A tie must come before the place.
-		if isFirst && w.entrance != "" && !w.ties {
+		// A tie must come before the place. At an older node, the entrance would use up each request
+		// that a limit allows, so it is tried once.
+		if isFirst && failures == 1 && w.entrance != "" && !w.ties {
 			lease, held, err = w.enter(ctx)
 		} else {
 			lease, err = w.client.grantKept(ctx, w.ttl)

@@ -30,7 +30,7 @@ pub(crate) struct Call {
     pub(crate) body: Bytes,
     /// Whether the request is idempotent, so that the client can safely repeat it.
     pub(crate) repeatable: bool,
-    /// Whether it stays at its node for a while, as thousands of its kind can at once.
+    /// Whether it waits for a lock. Each try then has a turn until it has a connection.
     pub(crate) waits: bool,
     /// If set, this is sent instead of the client's present token.
     pub(crate) token: Option<HeaderValue>,

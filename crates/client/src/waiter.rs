@@ -105,7 +105,11 @@ impl Waiter<'_> {
         while self.lease.is_none() {
             match self.enter().await {
                 Ok(lease) => self.lease = Some(lease),
-                Err(busy) if busy.is_limit() && !self.left().is_zero() => sleep(PAUSE).await,
+                Err(busy) if busy.is_limit() && !self.left().is_zero() => {
+                    // At an older node, the entrance would use up each request that the limit allows.
+                    (self.request.entrance, self.unsettled) = (None, None);
+                    sleep(PAUSE).await;
+                }
                 // A wrong address must fail at once, so no other first error is repeated.
                 Err(error) => return Err(error),
             }

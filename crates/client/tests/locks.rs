@@ -50,22 +50,28 @@ async fn client_of(answers: &'static [(&'static str, &'static str)], ttl_ms: u32
     Client::new(&address.to_string()).unwrap()
 }
 
+/// The head of the next request.
+async fn any_request(listener: &TcpListener) -> (TcpStream, String) {
+    let (mut stream, _) = listener.accept().await.unwrap();
+    let mut head = Vec::new();
+    while !head.ends_with(b"\r\n\r\n")
+        && let Ok(byte) = stream.read_u8().await
+    {
+        head.push(byte);
+    }
+    let head = String::from_utf8(head).unwrap();
+    let length = head
+        .lines()
+        .find_map(|it| it.strip_prefix("content-length: "));
+    let mut body = vec![0; length.map_or(0, |it| it.parse().unwrap())];
+    let _ = stream.read_exact(&mut body).await;
+    (stream, head)
+}
+
 /// The head of the next request that a node of release 0.4.0 knows.
 async fn next_request(listener: &TcpListener) -> (TcpStream, String) {
     loop {
-        let (mut stream, _) = listener.accept().await.unwrap();
-        let mut head = Vec::new();
-        while !head.ends_with(b"\r\n\r\n")
-            && let Ok(byte) = stream.read_u8().await
-        {
-            head.push(byte);
-        }
-        let head = String::from_utf8(head).unwrap();
-        let length = head
-            .lines()
-            .find_map(|it| it.strip_prefix("content-length: "));
-        let mut body = vec![0; length.map_or(0, |it| it.parse().unwrap())];
-        let _ = stream.read_exact(&mut body).await;
+        let (stream, head) = any_request(listener).await;
         if !head.starts_with("POST /v1/leases:") && !head.contains("/enter?") {
             return (stream, head);
         }
@@ -98,6 +104,31 @@ async fn a_client_that_waits_for_some_time_does_not_give_up_at_the_first_error()
     let options = LockOptions::default().wait(Duration::from_secs(10));
     let lock = client.await.lock("a", &options).await.unwrap();
     assert_eq!(lock.token(), 7);
+}
+
+#[tokio::test]
+async fn an_older_node_at_its_limit_is_not_asked_again_for_the_route_that_it_lacks() {
+    const LEASE: &str = r#"{"id":"1","ttl_ms":60000}"#;
+    const LIMITED: &str = r#"{"type":"about:blank","title":"Too many requests","status":429,
+        "detail":"wait","code":"too_many_requests"}"#;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let client = Client::new(&listener.local_addr().unwrap().to_string()).unwrap();
+    let next = async || any_request(&listener).await;
+    let node = async {
+        answer(next().await.0, "404 Not Found", UNKNOWN_PATH).await;
+        answer(next().await.0, "429 Too Many Requests", LIMITED).await;
+        loop {
+            let (stream, head) = next().await;
+            assert!(!head.contains("/enter?"), "{head}");
+            let is_lock = head.contains("/acquire?");
+            answer(stream, "200 OK", if is_lock { HELD } else { LEASE }).await;
+        }
+    };
+    let options = LockOptions::default();
+    tokio::select! {
+        () = node => {}
+        lock = client.lock("a", &options) => assert_eq!(lock.unwrap().token(), 7),
+    }
 }
 
 #[tokio::test]
