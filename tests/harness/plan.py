@@ -15,12 +15,12 @@ SOAK_ONLY = frozenset({
 
 #: These fill the machine, or have limits on times that need an idle one. So do all benchmarks.
 ALONE = SOAK_ONLY | {
-    "busy-cpus", "etcd-e2e", "full-memory", "make-run", "many-locks", "many-workers", "migrate", "neighbours",
-    "played-workers", "waiters",
+    "busy-cpus", "compose", "etcd-e2e", "full-memory", "make-run", "many-locks", "many-workers", "migrate",
+    "neighbours", "played-workers", "waiters",
 }
 
 #: These compile for long. They begin first, one at a time, and get the processor time that the others leave.
 BUILDS = frozenset({"cargo-install", "embed"})
 
 #: These share the images, names and networks of one Docker Engine, so only one of them runs at a time.
-DOCKER = frozenset({"compose", "deb", "dist", "example", "kubernetes", "matrix", "resolvers", "vault-nomad"})
+DOCKER = frozenset({"deb", "dist", "example", "kubernetes", "matrix", "resolvers", "vault-nomad"})

@@ -137,8 +137,8 @@ class Runner(unittest.TestCase):
             first, *others = (next(it for it in PROGRAMS if it.name == name) for name in names)
             return runner.fits(first, others)
 
-        self.assertTrue(fits("members") and fits("busy-cpus") and fits("compose", "news", "clocks"))
-        for names in [("members", "news"), ("news", "busy-cpus"), ("compose", "matrix"), ("embed", "cargo-install"),
+        self.assertTrue(fits("members") and fits("busy-cpus") and fits("deb", "news", "clocks"))
+        for names in [("members", "news"), ("news", "busy-cpus"), ("deb", "matrix"), ("embed", "cargo-install"),
                       ("news", *["clocks"] * plan.AT_ONCE)]:
             self.assertFalse(fits(*names), names)
 
