@@ -43,8 +43,11 @@ function request()
 end
 """
 MAKE = {
+    # LuaJIT hashes only a few bytes of a string, among them the last. With equal ends, this would take many seconds.
     "put": """
-  for _, key in ipairs(keys) do all[#all + 1] = wrk.format("PUT", "/v1/shared/" .. key, nil, value) end""",
+  for _, key in ipairs(keys) do
+    all[#all + 1] = wrk.format("PUT", "/v1/shared/" .. key, nil, value:sub(#key + 1) .. key)
+  end""",
     "get": """
   wrk.headers["Accept"] = "application/octet-stream"
   for _, key in ipairs(keys) do all[#all + 1] = wrk.format("GET", "/v1/shared/" .. key) end""",
