@@ -6,9 +6,10 @@ use hyper::Method;
 use hyper::header::CONTENT_TYPE;
 use serde::{Deserialize, Serialize};
 
-use crate::client::{Call, Client, OPERATE_TIMEOUT, body, within};
+use crate::client::{Call, Client, OPERATE_TIMEOUT};
 use crate::error::Error;
 use crate::path::percent_encode;
+use crate::sending::{body, within};
 
 /// How a node and its cluster are protected.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

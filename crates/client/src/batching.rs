@@ -16,11 +16,12 @@ use tokio::sync::oneshot;
 
 use crate::batch_queue::{ALONE_MAX, HEAD, Key, Outcome, Queue, State, TAIL, Waiting};
 use crate::call::Purpose;
-use crate::client::{ANSWER_BYTES_MAX, Call, Client, body, refused, too_long, within};
+use crate::client::{Call, Client};
 use crate::clock;
 use crate::connect::Payload;
 use crate::error::{Error, not_understood};
 use crate::problem::Code;
+use crate::sending::{ANSWER_BYTES_MAX, body, refused, too_long, within};
 
 /// After this time, a call no longer waits for more of its kind. Those under way may be stuck.
 const OVERDUE: Duration = Duration::from_millis(50);

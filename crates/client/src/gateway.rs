@@ -10,8 +10,9 @@ use hyper::header::{CONTENT_TYPE, HeaderValue};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::client::{Call, Client, no_answer};
+use crate::client::{Call, Client};
 use crate::error::{Error, not_understood};
+use crate::sending::no_answer;
 use crate::token::Token;
 
 /// The maximum size of a message in a stream, in bytes. A message can contain several changes. Each

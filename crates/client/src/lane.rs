@@ -14,10 +14,11 @@ use bytes::{Buf, Bytes};
 use hyper::Method;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::client::{Client, no_answer, refused, within};
+use crate::client::Client;
 use crate::connect::{IDLE_TIMEOUT, Stream};
 use crate::consistent;
 use crate::error::Error;
+use crate::sending::{no_answer, refused, within};
 use crate::shared::{self, WriteOptions};
 
 /// Maximum number of headers in an answer. A node sends fewer, but a proxy may add

@@ -80,6 +80,7 @@ pub mod room;
 #[doc(hidden)]
 pub mod runs;
 mod schedule;
+mod sending;
 mod services;
 mod services_follow;
 mod shared;

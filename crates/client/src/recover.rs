@@ -16,10 +16,11 @@ use hyper::header::CONTENT_TYPE;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
-use crate::client::{Call, Client, OPERATE_TIMEOUT, body, no_answer, within};
+use crate::client::{Call, Client, OPERATE_TIMEOUT};
 use crate::connect::Payload;
 use crate::error::{Error, not_understood};
 use crate::path::query;
+use crate::sending::{body, no_answer, within};
 use crate::upload::Upload;
 
 /// The longest time that the client waits for the next piece of a backup. The first piece can take

@@ -5,9 +5,10 @@ use hyper::body::Incoming;
 use hyper::header::AUTHORIZATION;
 use hyper::{Request, Response, StatusCode};
 
-use crate::client::{Client, no_answer, within};
+use crate::client::Client;
 use crate::connect::Payload;
 use crate::error::{Error, not_understood};
+use crate::sending::{no_answer, within};
 
 impl Client {
     /// Sends a request with this client's token in place of its own, if it has one. Returns any

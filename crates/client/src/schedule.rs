@@ -520,7 +520,7 @@ mod tests {
                 if turn == 3 {
                     assert_eq!(renewals[0].is_single, is_single, "{status}");
                 }
-                let refusal = crate::client::refused("a", status, b"<html>");
+                let refusal = crate::sending::refused("a", status, b"<html>");
                 schedule.handle_answer(now, renewals.remove(0), Err(refusal));
             }
         }

@@ -8,10 +8,11 @@ use hyper::body::Incoming;
 use hyper::header::{CONTENT_TYPE, IF_NONE_MATCH};
 use tokio::time::timeout;
 
-use crate::client::{Call, Client, within};
+use crate::client::{Call, Client};
 use crate::error::{Error, not_understood};
 use crate::instance::{Instance, InstanceList, Registration};
 use crate::path::{percent_encode, query};
+use crate::sending::within;
 
 /// The node writes a line every 15 s. After a longer silence, its host is gone.
 const SILENCE_MAX: Duration = Duration::from_secs(50);

@@ -17,13 +17,14 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::client::{Client, body, no_answer, refused, within};
+use crate::client::Client;
 use crate::connect::{into_socket, socket_of};
 use crate::error::Error;
 use crate::lease::path_of;
 use crate::path::query;
 use crate::problem::Code;
 use crate::retry;
+use crate::sending::{body, no_answer, refused, within};
 
 /// The value of the header `Upgrade`.
 pub const PROTOCOL: &str = "dui-tie";
