@@ -61,7 +61,9 @@ fn two_of_three_managers_are_lost_for_good() {
     let done = cy.ask(&["recover", "--quorum", "--yes"]);
     assert!(done.status.success(), "{}", stderr(&done));
     let old = before["cluster_id"].as_str().unwrap();
-    assert!(stdout(&done).contains(old), "{}", stdout(&done));
+    let told = stdout(&done);
+    assert!(told.contains(old), "{told}");
+    assert!(told.contains("keep their data"), "{told}");
     let after = leader(&cy, "cy leads", |leader| leader["name"] == "cy");
     assert_ne!(after["cluster_id"], before["cluster_id"]);
     let token = |leader: &Value| leader["revision"].as_u64().unwrap();

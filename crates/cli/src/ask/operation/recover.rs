@@ -65,9 +65,12 @@ fn created(refounded: &Refounded) -> Text {
         refounded.cluster_id, refounded.recovered_from
     ));
     text.push(Text::line(format!(
-        "revisions rise from {} to {}. Start the other managers with empty data directories",
+        "revisions rise from {} to {}",
         refounded.revision_before, refounded.revision
     )));
+    text.push(Text::line(
+        "managers that run join it by themselves and vote: keep their data. Start only new ones with empty data directories",
+    ));
     if refounded.records_unknown > 0 {
         text.push(Text::line(format!(
             "the last {} records of its log are kept, but a majority may never have agreed on them",
