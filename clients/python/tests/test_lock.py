@@ -15,6 +15,7 @@ from cluster import eventually
 from impostor import Impostor, as_node, problem
 
 import dui
+from dui.paths import duration
 
 WAITER = """
 import sys
@@ -43,7 +44,7 @@ if sys.argv[2] == "gevent":
 step = threading.Barrier(2)
 
 def hold_mutexes():
-    with client._keeper.get()._mutex, client._exchange._pool.get()._mutex:
+    with client._keeper.get()._mutex, client._exchange._pool.get().batches._mutex:
         step.wait()
         step.wait()
 
@@ -372,6 +373,22 @@ def test_a_key_that_blocks_a_wait_is_reported_once(connect, caplog):
     with Impostor(respond=blocked) as node:
         connect(node.address).lock("a").release()
     assert warnings(caplog) == ["the lock 'a' is blocked: delete 'a/last'"]
+
+
+@pytest.mark.parametrize(("rate", "seconds"), [(250, 3), (0.1, 10), (0.01, 20)])
+def test_waits_ask_less_often_if_they_are_too_many(connect, monkeypatch, rate, seconds):
+    monkeypatch.setattr("dui.waiter.ROUNDS_PER_S_MAX", rate)
+
+    def held(method, path, body):
+        return problem(409, "lock_held") if path.endswith(f"wait={duration(0)}") else as_node(method, path, body)
+
+    with Impostor(respond=held) as node:
+        client = connect(node.address, node.address.replace("127.0.0.1", "localhost"))
+        # A wait that has ended does not count.
+        for _ in range(2):
+            client.lock("a").release()
+    waits = [path.partition("wait=")[2] for _, path, _, _ in node.requests if "/acquire" in path]
+    assert waits == [duration(0), duration(seconds)] * 2
 
 
 def test_a_wait_ends_after_its_deadline_although_its_node_is_silent(connect):

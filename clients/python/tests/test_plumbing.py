@@ -4,14 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import json
+import math
 import os
 import pathlib
 import socket
+import sys
 import threading
 import time
+from collections import deque
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
+from types import SimpleNamespace
 from typing import Any
 
 import dui
@@ -19,7 +23,9 @@ import pytest
 from cluster import eventually
 from dui.exchange import Body, Call
 from dui.lock import may_pass
-from dui.waiting import now
+from dui.signals import Signal
+from dui.turns import Turns
+from dui.waiting import finish, now
 from impostor import Impostor, as_node
 
 
@@ -453,3 +459,42 @@ def test_waits_take_turns_only_until_they_have_a_connection(scheme, expected) ->
             await waits
 
         asyncio.run(story())
+
+
+def test_a_thread_that_stalls_in_the_pool_holds_up_no_other() -> None:
+    stalls, go_on = threading.Event(), threading.Event()
+
+    def stall():
+        stalls.set()
+        go_on.wait(60)
+
+    with dui.Client("127.0.0.1:1") as client, ThreadPoolExecutor() as threads:
+        pool = client._exchange._pool.get()
+        pool._idle["a"] = deque([(0, SimpleNamespace(close=stall))])
+        try:
+            threads.submit(pool.take, "a", pool.process.scope())
+            assert stalls.wait(30)
+            assert threads.submit(pool.take, "a", pool.process.scope()).result(30).address == "a"
+        finally:
+            go_on.set()
+
+
+def test_threads_that_take_turns_or_give_up_leave_no_turn_behind() -> None:
+    with dui.Client("127.0.0.1:1") as client, ThreadPoolExecutor(16) as threads:
+        process = client._exchange.process
+        turns = Turns(process, 2)
+
+        def take(number):
+            ticket, is_patient = Signal(), number % 2
+            is_admitted = finish(turns.admit(ticket, process.scope(), 30 if is_patient else 0, math.inf))
+            assert is_admitted or not is_patient
+            os.sched_yield()
+            turns.leave(ticket)
+
+        usual = sys.getswitchinterval()
+        sys.setswitchinterval(1e-6)
+        try:
+            list(threads.map(take, range(5_000)))
+        finally:
+            sys.setswitchinterval(usual)
+        assert not turns.queued and not turns._admitted

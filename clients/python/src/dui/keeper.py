@@ -53,6 +53,8 @@ class Keeper:
         # The same for a try that should leave a silent node as soon as a wait does.
         self.try_s = min(sum(long_poll(exchange.nodes, 0, limit)), limit)
         self.ties = Ties(exchange, self.try_s)
+        # The calls that ask for a lock or a leadership now.
+        self.waiters: set[object] = set()
         self._scope = self.process.scope()
         self._leases: set[Kept] = set()
         self._older = OlderNodes()
@@ -117,10 +119,12 @@ class Keeper:
             while self._loop_ended is ended:
                 # Any change during the pass wakes the loop again.
                 self._wake, self._wakes_at = Signal(), math.inf
-                with self._mutex:
-                    if not self._leases:
-                        self._loop_ended = None
-                        return
+                # With many new leases, the queue at the mutex is long.
+                if not self._leases:
+                    with self._mutex:
+                        if not self._leases:
+                            self._loop_ended = None
+                            return
                 try:
                     self._wakes_at = min(self._tend(), self._watch.tend(), now() + SLEEP_S_MAX)
                 except RuntimeError as why:

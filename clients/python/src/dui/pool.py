@@ -1,12 +1,13 @@
 """Pool: the connections of a client in one process, and how many short requests use them at a time.
 
-No method's cost grows with the number of open requests.
+No method's cost grows with the number of open requests. The pool has no mutex: with many threads, a
+renewal would wait for it for seconds. A connection belongs to whoever pops it from its queue.
 """
 
 from __future__ import annotations
 
-import threading
 from collections import deque
+from contextlib import suppress
 
 from .batching import Batches
 from .connection import Connection
@@ -17,6 +18,8 @@ from .turns import Turns
 # The most short requests at a time, and the most idle connections to one node.
 REQUESTS_MAX = 64
 IDLE_S_MAX = 20.0
+# The most idle connections to one node that a call closes on its way. The call may be a renewal.
+CLOSES_MAX = 64
 
 
 class Pool:
@@ -28,8 +31,6 @@ class Pool:
         # would all time out, and keep the renewals waiting.
         self.connecting_turns = Turns(process, REQUESTS_MAX)
         self.batches = Batches(process)
-        # Reentrant, because a signal handler or the garbage collector can end a request.
-        self._mutex = threading.RLock()
         # For each node: its idle connections with the times at which they expire, the oldest first.
         self._idle: dict[str, deque[tuple[float, Connection]]] = {}
         process.ended.listen(self._expire)
@@ -41,9 +42,7 @@ class Pool:
         """
         scope.check()
         self._expire()
-        while (connection := None if kind else self._newest(address)) and not connection.is_quiet():
-            connection.close()
-        connection = connection or (kind or Connection)(address, scope)
+        connection = kind(address, scope) if kind else self._newest(address) or Connection(address, scope)
         connection.scope = scope
         for signal in scope.signals:
             signal.listen(connection.close)
@@ -55,17 +54,25 @@ class Pool:
         # If the scope is over, another thread may be about to close the connection.
         if connection.scope.is_over or not connection.recycle():
             return connection.close()
-        with self._mutex:
-            self._idle.setdefault(connection.address, deque()).append((now() + IDLE_S_MAX, connection))
+        self._idle.setdefault(connection.address, deque()).append((now() + IDLE_S_MAX, connection))
         self._expire()
 
     def _newest(self, address: str) -> Connection | None:
-        with self._mutex:
-            return idle.pop()[1] if (idle := self._idle.get(address)) else None
+        with suppress(LookupError):
+            for _ in range(CLOSES_MAX):
+                _, connection = self._idle[address].pop()
+                if connection.is_quiet():
+                    return connection
+                connection.close()
+        return None
 
     def _expire(self) -> None:
-        most = 0 if self.process.ended.is_set else REQUESTS_MAX
-        with self._mutex:
-            for idle in list(self._idle.values()):
-                while idle and (len(idle) > most or idle[0][0] <= now()):
+        is_over = self.process.ended.is_set
+        # A wait between two rounds will need its connection again.
+        most = REQUESTS_MAX + self.connecting_turns.queued
+        for idle in self._idle.copy().values():
+            with suppress(IndexError):
+                for _ in range(len(idle) if is_over else CLOSES_MAX):
+                    if not is_over and len(idle) <= most and idle[0][0] > now():
+                        break
                     idle.popleft()[1].close()

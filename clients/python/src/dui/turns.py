@@ -1,9 +1,13 @@
-"""Turns: lets only so many requests be under way at a time, in the order in which they came."""
+"""Turns: lets only so many requests be under way at a time, in the order in which they came.
+
+There is no mutex, because a queue of threads at one moves on only a few hundred times a second. So
+threads that race can admit a few requests too many.
+"""
 
 from __future__ import annotations
 
-import threading
 from collections import OrderedDict
+from contextlib import suppress
 
 from .process import Process, Scope
 from .signals import Signal, now
@@ -15,10 +19,12 @@ class Turns:
         self._at_once = at_once
         # When a node last answered such a request, or the handshake of a wait.
         self._answered = 0.0
-        # Reentrant, because a signal handler or the garbage collector can end a request.
-        self._mutex = threading.RLock()
         self._admitted: set[Signal] = set()
         self._queue: OrderedDict[Signal, None] = OrderedDict()
+
+    @property
+    def queued(self) -> int:
+        return len(self._queue)
 
     async def admit(self, ticket: Signal, scope: Scope, patience: float, until: float) -> bool:
         """Waits until a request may begin, and returns whether it may. Always call `leave` afterwards.
@@ -27,9 +33,8 @@ class Turns:
         outage would make it wait for the timeouts of all requests before it.
         """
         scope.check()
-        with self._mutex:
-            self._queue[ticket] = None
-            self._advance()
+        self._queue[ticket] = None
+        self._advance()
         began = now()
         while not ticket.is_set and now() < (limit := min(max(began, self._answered) + patience, until)):
             await scope.wait(ticket, limit)
@@ -39,13 +44,16 @@ class Turns:
         if is_answered:
             self._answered = now()
         if not self._process.is_inherited:
-            with self._mutex:
-                self._queue.pop(ticket, None)
-                self._admitted.discard(ticket)
-                self._advance()
+            # If another thread is about to admit the ticket, this tells it not to.
+            ticket.set()
+            self._queue.pop(ticket, None)
+            self._admitted.discard(ticket)
+            self._advance()
 
     def _advance(self) -> None:
-        while self._queue and len(self._admitted) < self._at_once:
-            ticket, _ = self._queue.popitem(last=False)
-            self._admitted.add(ticket)
-            ticket.set()
+        with suppress(KeyError):
+            while self._queue and len(self._admitted) < self._at_once:
+                ticket, _ = self._queue.popitem(last=False)
+                self._admitted.add(ticket)
+                if not ticket.set():
+                    self._admitted.discard(ticket)

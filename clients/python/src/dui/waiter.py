@@ -22,6 +22,9 @@ from .types import Lease
 # With one node, a client waits for this time, and then asks again. So it notices if its
 # connection is dead.
 ROUND_S = 20.0
+# With several nodes the rounds are shorter, but all waits together ask only this often. More would
+# leave the process no time for its renewals.
+ROUNDS_PER_S_MAX = 250
 # How long after the deadline of a wait its requests end, and its caller gets the error.
 ANSWER_LATE_S, RETURN_LATE_S = 1.5, 1.8
 # How long a cancelled caller waits for the revocation.
@@ -86,6 +89,7 @@ class Waiter:
     async def take(self, path: str, value: bytes, entrance: str | None = None) -> tuple[HeldLock, Kept]:
         """Waits until this client has the lock or leads. The path `entrance` also creates the lease."""
         try:
+            self._keeper.waiters.add(self)
             try:
                 # A tie must come before the place.
                 await (self._enter(entrance, value) if entrance and not self._ties else self._grant())
@@ -97,6 +101,8 @@ class Waiter:
         except BaseException as why:
             await self._give_up(why)
             raise
+        finally:
+            self._keeper.waiters.discard(self)
 
     async def _wait(self, path: str, value: bytes) -> tuple[HeldLock, Kept]:
         tries = failures = 0
@@ -173,6 +179,8 @@ class Waiter:
 
     def _call(self, lease: Kept, path: str, value: bytes, scope: Scope) -> Call:
         round_s, spare_s = long_poll(self._exchange.nodes, ROUND_S, self._keeper.limit)
+        if self._is_queued:
+            round_s = max(round_s, min(len(self._keeper.waiters) / ROUNDS_PER_S_MAX, ROUND_S))
         # The first request does not wait. So it counts as short, and many calls for free locks
         # share a few connections.
         wait = max(min(round_s, self._deadline - now()), 0) if self._is_queued else 0
