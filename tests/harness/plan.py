@@ -15,8 +15,8 @@ SOAK_ONLY = frozenset({
 
 #: These fill the machine, or have limits on times that need an idle one. So do all benchmarks.
 ALONE = SOAK_ONLY | {
-    "busy-cpus", "compose", "etcd-e2e", "full-memory", "make-run", "many-locks", "many-workers", "migrate",
-    "neighbours", "played-workers", "waiters",
+    "api-flood", "busy-cpus", "compose", "etcd-e2e", "full-memory", "make-run", "many-locks", "many-workers",
+    "migrate", "neighbours", "played-workers", "waiters",
 }
 
 #: These compile for long. They begin first, one at a time, and get the processor time that the others leave.
