@@ -1,7 +1,8 @@
 """Shared entries: requests per second of one node beside Redis, and the cost of a token and of TLS.
 
 Each round measures one server after another, and the next round has the opposite order. So
-if the machine becomes slower or faster, that affects all servers equally.
+if the machine becomes slower or faster, that affects all servers equally. A limit
+is for the median of the rounds' ratios.
 """
 
 import functools
@@ -88,7 +89,7 @@ def in_turn(measures: dict[str, Callable[[], float]]) -> dict[str, list[float]]:
 
 
 def at_least(show: verdict.Show, what: str, ours: list[float], theirs: list[float], least: float) -> None:
-    ratio = statistics.median(ours) / statistics.median(theirs)
+    ratio = statistics.median(one / other for one, other in zip(ours, theirs, strict=True))
     show.must(ratio >= least, f"{what}: {ratio:.2f} times the rate; at least {least}")
 
 
