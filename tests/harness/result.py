@@ -132,8 +132,12 @@ def release() -> str:
 
 
 def hardware() -> str:
-    model = re.search(r"^model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text(), re.MULTILINE)
+    facts = dict(re.findall(r"^(.+?)\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text(), re.MULTILINE))
+    processor = facts.get("model name", platform.machine())
+    # Virtual machines give one name to generations whose speeds differ by a factor of two.
+    if "cpu family" in facts:
+        processor += f" (family {facts['cpu family']}, model {facts['model']})"
     memory_gib = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
     kernel = ".".join(platform.release().split(".")[:2])
-    return (f"{len(os.sched_getaffinity(0))} cores of {model[1] if model else platform.machine()}, "
+    return (f"{len(os.sched_getaffinity(0))} cores of {processor}, "
             f"{memory_gib:.0f} GiB, {platform.system()} {kernel}")
