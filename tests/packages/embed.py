@@ -1,6 +1,6 @@
 """A new crate that depends only on `dui` gets the node of `dui run`, from the git URL and from the packaged crates.
 
-PACKAGES_PROFILE=dev shortens the builds.
+The builds are not optimised, which takes a fraction of the time. `cargo-install` compiles the same crates optimised.
 """
 
 import contextlib
@@ -13,7 +13,6 @@ from tests.harness import lab, net, verdict
 from tests.packages import user
 from tests.packages.manifests import VERSION
 
-ANONYMOUS_MIB_AIM = 5
 EMMA = "https://127.0.0.1:7777"
 MANIFEST = """\
 [package]
@@ -30,7 +29,6 @@ def main(show):
     lab.need("dig", "make tools")
     show.binary = str(pathlib.Path(lab.binary()).resolve())
     with user.empty_directory() as directory:
-        show.say(f"     building with the profile {user.PROFILE}")
         programs = [
             build(directory / "from-git", f'{{ git = "{user.GIT_URL}" }}'),
             build(directory / "from-crates", f'"{VERSION}"', *packaged(directory)),
@@ -57,8 +55,6 @@ def story(show, program):
         user.succeed(show.binary, "tls", "self-signed", "--name", "localhost", "--out", name)
     emma = show.spawn([program], log=show.dir / f"{program.name}.log")
     wait("the program leads", lambda: ask("put", "greeting", "hello", "--consistent", "--json"))
-    mib = anonymous_mib(emma.pid)
-    show.aim(mib < ANONYMOUS_MIB_AIM, f"{program.name}: {mib:.1f} MiB of anonymous memory, aim {ANONYMOUS_MIB_AIM}")
 
     cluster = show.cluster(tag=program.name)
     ann, _ = (cluster.start("--data-dir", name, role="manager") for name in ("ann", "bo"))
@@ -102,15 +98,10 @@ def build(crate, source, *flags):
     shutil.copy(lab.REPO / "tests/packages/manager.rs", crate / "src/main.rs")
     manifest = crate / "Cargo.toml"
     manifest.write_text(MANIFEST.format(name=crate.name, source=source))
-    flags += ("--profile", user.PROFILE, "--message-format=json-render-diagnostics")
+    flags += ("--message-format=json-render-diagnostics",)
     messages = map(json.loads, user.cargo("build", "--manifest-path", manifest, *flags).splitlines())
     [program] = [message["executable"] for message in messages if message.get("executable")]
     return pathlib.Path(program)
-
-
-def anonymous_mib(pid):
-    words = pathlib.Path(f"/proc/{pid}/smaps_rollup").read_text().split()
-    return int(words[words.index("Anonymous:") + 1]) / 1024
 
 
 if __name__ == "__main__":

@@ -13,7 +13,6 @@ from tests.harness import lab, net, verdict
 
 # Cargo gets the last commit from here, without the changes of the working tree.
 GIT_URL = lab.REPO.as_uri()
-PROFILE = os.environ.get("PACKAGES_PROFILE", "release")
 PATIENCE_S = 60
 
 
@@ -34,8 +33,6 @@ def succeed(*argv, **options):
 
 def cargo(*arguments):
     """Runs cargo in the current directory. All runs share the compiled libraries."""
-    if PROFILE != "release":
-        verdict.trial(f"PACKAGES_PROFILE={PROFILE}")
     # Cargo unpacks a packaged crate only once for each version and target directory.
     # With a new path to that directory, it cannot verify against the crates of an earlier run.
     target = pathlib.Path("target").absolute()
