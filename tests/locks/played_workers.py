@@ -21,6 +21,14 @@ PATIENCE_S = 300
 MEMORY_MIB_MAX = 400
 
 
+def optimised_load() -> str:
+    """Builds the load program. One thread does the work of all workers, so a debug build is too slow for a restart."""
+    lab.need("cargo", "install Rust from https://rustup.rs")
+    build = ["cargo", "build", "--quiet", "--profile", "local", "-p", "dui-node", "--example", "played_workers"]
+    subprocess.run(build, cwd=lab.REPO, check=True)
+    return str(lab.target().resolve() / "local/examples/played_workers")
+
+
 def cpu_s(node: nodes.Node) -> float:
     return time.clock_gettime(crowd.cpu_clock(node.process.pid))
 
@@ -96,7 +104,7 @@ class Scene:
 
 
 def main(show: verdict.Show, chosen: argparse.Namespace) -> None:
-    show.binary, program = lab.binary(), chosen.load or str(lab.example("played_workers"))
+    show.binary, program = lab.binary(), chosen.load or optimised_load()
     lab.enter_namespace()
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
