@@ -242,9 +242,10 @@ docs-site:
 tools:
 	@xtask/tools
 
+# Without SOURCE_DATE_EPOCH, the C code of the allocator records the time of its build.
 static:
 	@cross=$$(xtask/cross '$(ARCH)'); export DUI_COMMIT="$${DUI_COMMIT:-$$(xtask/commit)}"; \
-	RUSTFLAGS='$(STATIC_FLAGS)'" $$cross" cargo build --release --target $(STATIC_TARGET) -p dui-cli
+	SOURCE_DATE_EPOCH=0 RUSTFLAGS='$(STATIC_FLAGS)'" $$cross" cargo build --release --target $(STATIC_TARGET) -p dui-cli
 
 PACKED = $${CARGO_TARGET_DIR:-target}/$(STATIC_TARGET)/release/dui
 dist: tools static

@@ -6,6 +6,7 @@ The two wheels give pytest a node. They and the tarball run the README's example
 import json
 import os
 import pathlib
+import re
 import subprocess
 import sys
 
@@ -27,6 +28,8 @@ SHARED = [
     "doc/dui/NOTICES",
     "doc/dui/examples/resolved.conf",
 ]
+# As the C macro `__DATE__` gives it, unless that is the start of Unix time.
+BUILD_DATE = re.compile(rb"[A-Z][a-z]{2} [ 0-3]\d (?!1970)\d{4}\0")
 TEST = """
 def test_a_write(dui_client):
     dui_client.put_consistent("greeting", b"hello")
@@ -68,6 +71,8 @@ def main(show):
         user.succeed("sha256sum", "--check", "--strict", "SHA256SUMS", cwd=dist)
         sums.append((dist / "SHA256SUMS").read_text())
     show.must(sums[0] == sums[1], "two runs give the same bytes")
+    dates = BUILD_DATE.findall(pathlib.Path(binary).read_bytes())
+    show.must(not dates, f"the binary does not have the date of its build{lab.listed([repr(it) for it in dates])}")
     missing = [ending for ending in ENDINGS if sums[1].count(f"{ending}\n") != 1]
     show.must(not missing, f"each kind of package is there once, with its checksum{lab.listed(missing)}")
 
