@@ -6,6 +6,7 @@ import socket
 import subprocess
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
@@ -175,6 +176,18 @@ def test_a_lease_beyond_the_limit_gets_the_next_free_place(either: Either, dui_n
     assert first.is_tied and not second.is_tied
     either.wait(first.release())
     eventually("the second is tied", lambda: second.is_tied and tied(dui_node.address) == [second.lease])
+
+
+def test_a_loss_does_not_wait_for_threads_that_tie_other_leases(dui_node: Any, monkeypatch: Any) -> None:
+    """The loop that begins all renewals also declares the losses."""
+    monkeypatch.setattr(tie, "TIES_MAX", 1)
+    with dui.Client(dui_node.address, tied_leases=True) as client, ThreadPoolExecutor() as threads:
+        first, second, third = (client.lock(name) for name in "abc")
+        with client._keeper.get().ties._mutex:
+            for lock in second, first:
+                threads.submit(lock._kept.lose, "a test").result(10)
+            assert not client.lock("d").is_tied
+        eventually("the third is tied", lambda: third.is_tied)
 
 
 def test_a_lease_is_tied_again_at_another_node(start: Any) -> None:

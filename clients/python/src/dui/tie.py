@@ -15,6 +15,7 @@ import os
 import socket
 import struct
 import threading
+from collections import OrderedDict
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
@@ -129,7 +130,7 @@ class Ties:
         self._turns = Turns(self._process, TYING_MAX)
         self._placed: set[Kept] = set()
         # The leases that wait for a place, the oldest first.
-        self._waiting: dict[Kept, None] = {}
+        self._waiting: OrderedDict[Kept, None] = OrderedDict()
         # The addresses that can tie no lease: until when, and why.
         self._refusals: dict[str, tuple[float, Error]] = {}
 
@@ -137,7 +138,7 @@ class Ties:
         """Keeps a lease tied until its renewals end. Returns the signal that the first attempt is over."""
         tried = Signal()
         with self._mutex:
-            has_place = len(self._placed) < TIES_MAX
+            has_place = len(self._placed) < TIES_MAX and not self._waiting
             if has_place:
                 self._placed.add(lease)
             else:
@@ -147,28 +148,38 @@ class Ties:
         else:
             self._report(lease, f"a client ties at most {TIES_MAX} leases at a time")
             tried.set()
-        lease.lost.listen(lambda: self._remove(lease))
+        lease.lost.listen(lambda: self._forget(lease))
         return tried
 
-    def _remove(self, lease: Kept) -> None:
+    def _forget(self, lease: Kept) -> None:
+        """The keeper's loop calls this. So it waits neither for the mutex nor for a new thread."""
+        self._waiting.pop(lease, None)
+        self._placed.discard(lease)
+
+    def _pass_on(self, lease: Kept) -> None:
+        """Gives the place of a lost lease to the one that has waited longest."""
         if self._process.is_inherited:
             return
         with self._mutex:
-            self._waiting.pop(lease, None)
-            self._placed.discard(lease)
-            if not self._waiting or len(self._placed) >= TIES_MAX or self._process.closed.is_set:
+            self._forget(lease)
+            if len(self._placed) >= TIES_MAX or self._process.closed.is_set:
                 return
-            successor = next(iter(self._waiting))
-            del self._waiting[successor]
+            try:
+                successor, _ = self._waiting.popitem(last=False)
+            except KeyError:
+                return
             self._placed.add(successor)
         self._start(successor, Signal())
 
     def _start(self, lease: Kept, tried: Signal) -> None:
+        ended = Signal()
+        ended.listen(tried.set)
+        # A tie ends after the loss of its lease. So this runs in the tie's own thread or task, if it has got one.
+        ended.listen(lambda: lease.lost.listen(lambda: self._pass_on(lease)))
         try:
-            self._process.start(self._keep(lease, tried)).listen(tried.set)
+            self._process.start(self._keep(lease, tried), ended)
         except RuntimeError as why:
             self._report(lease, why)
-            tried.set()
 
     async def _keep(self, lease: Kept, tried: Signal) -> None:
         scope, failures = self._process.scope(lease.lost), 0
