@@ -10,8 +10,6 @@ from tests.harness import verdict
 from tests.robustness.fleet import binary
 
 LOCKS = 5_000
-# A reset wakes all threads at once, and 5,000 that want the interpreter's lock stop the whole process.
-THREADS = 1_000
 
 
 def block(scene: Scene, names: list[str]) -> str:
@@ -29,7 +27,7 @@ def block(scene: Scene, names: list[str]) -> str:
 def waits(it: Part) -> None:
     """Each wait has a connection, so all of them need a handshake at the same moment."""
     scene, prefix = it.scene, f"{it.name()}."
-    names = [f"{prefix}{number}" for number in range(THREADS if it.kind == "threads" else LOCKS)]
+    names = [f"{prefix}{number}" for number in range(LOCKS)]
     with ONE_AT_A_TIME:
         leads, rival = it.holds(verb="elect"), block(scene, names)
         for name in names:
@@ -60,6 +58,5 @@ def main(show):
 if __name__ == "__main__":
     verdict.run("many-locks", main, namespace=False, limits=[
         f"one program keeps {LOCKS:,} locks for longer than their ttl",
-        f"one that waits for {LOCKS:,} locks, or {THREADS:,} in Python's threads, keeps each place when its "
-        "connections are reset, and gets each lock",
+        f"one that waits for {LOCKS:,} locks keeps each place when its connections are reset, and gets each lock",
     ])

@@ -4,7 +4,7 @@ One thread or task keeps the time, and exists only while there are leases. When 
 begins a *round*: the requests for this lease, and for all that are due soon. A round runs in the
 background. If its node is slow, a new round asks the next node, and the late answer still counts.
 
-Renewals do not wait in the pool's queue, so the program's other requests cannot delay them.
+Its renewals wait neither in the pool's queue nor for the usher, so the program's other requests cannot delay them.
 """
 
 from __future__ import annotations
@@ -24,6 +24,7 @@ from .reports import LOG
 from .signals import Signal, now
 from .tie import Ties
 from .types import Lease
+from .usher import RANK, Rank
 
 # Divisors of the time to live: for how early a lease goes along with another one, for the silence
 # after which the next node is asked too, and for the pause after all nodes have refused.
@@ -115,6 +116,7 @@ class Keeper:
             self._wake.set()
 
     async def _run(self, ended: Signal) -> None:
+        RANK.set(Rank.SEATED)
         with suppress(Closed):
             while self._loop_ended is ended:
                 # Any change during the pass wakes the loop again.
@@ -155,6 +157,7 @@ class Keeper:
         is_older = address in self._older
 
         async def renew(batch: list[Kept]) -> None:
+            RANK.set(Rank.SEATED)
             # While the batch waited, a later round may have taken its leases.
             if batch := [lease for lease in batch if lease.round is this and not lease.lost.is_set]:
                 with suppress(Closed):

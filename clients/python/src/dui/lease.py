@@ -21,6 +21,7 @@ from .process import Scope
 from .reports import LOG
 from .signals import Signal, now
 from .types import Lease
+from .usher import Rank, ranked
 
 if TYPE_CHECKING:
     from .keeper import Keeper
@@ -94,7 +95,8 @@ class Kept:
         while not self._has(signal):
             if now() >= until:
                 return False
-            await self._process.runtime.wait([signal], min(until, self.next_signal))
+            with ranked(Rank.FIRST):
+                await self._process.runtime.wait([signal], min(until, self.next_signal))
         return True
 
     def hold(self) -> None:
@@ -139,9 +141,10 @@ class Kept:
             await body.json(Lease)
             self.renewed(body.asked)
 
-        await self._keeper.exchange.ask(
-            Call("PUT", self.path, self._keeper.try_s, True, is_urgent=True, until=until, scope=scope), note
-        )
+        with ranked(Rank.FIRST):
+            await self._keeper.exchange.ask(
+                Call("PUT", self.path, self._keeper.try_s, True, is_urgent=True, until=until, scope=scope), note
+            )
 
     def give_up(self) -> bool:
         """Sets both signals, and ends the renewals. Returns whether the caller has to revoke the lease."""
@@ -233,7 +236,8 @@ async def insist(keeper: Keeper, call: Call, errors: list[Error]) -> bytes:
     call = replace(call, timeout=timeout, is_urgent=True, is_single=True, until=until, scope=scope)
     while True:
         try:
-            return await keeper.exchange.ask(call, Body.whole)
+            with ranked(Rank.FIRST):
+                return await keeper.exchange.ask(call, Body.whole)
         except Error as error:
             rounds, within = divmod(len(errors) + 1, count)
             seconds = 0 if within else min(pause(rounds), RELEASE_S_MIN / 4)

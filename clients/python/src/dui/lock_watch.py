@@ -19,6 +19,7 @@ from .reading import read
 from .reports import LOG
 from .signals import Signal, now
 from .sse import Parser
+from .usher import RANK, Rank
 from .watch import PULSE, silence_s_max
 
 # A lock joins after this time, so that short locks cost nothing.
@@ -134,6 +135,7 @@ class LockWatch:
         return max(due, self._not_before) if address else due
 
     async def _stream(self, address: str, leases: bytes, stop: Signal) -> None:
+        RANK.set(Rank.SEATED)
         call = Call("POST", "/v1/leases:watch", self._limit, True, leases, {**JSON, PULSE: "true"})
         began = now()
         try:

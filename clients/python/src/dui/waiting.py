@@ -21,6 +21,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, Union, overload
 
 from .signals import Signal, listening, now
+from .usher import usher_of
 
 if TYPE_CHECKING:
     from typing_extensions import Concatenate, ParamSpec, Self
@@ -51,13 +52,22 @@ class Blocking:
             with suppress(RuntimeError):
                 parked.release()
 
-        with listening(signals, wake):
-            parked.acquire(timeout=left(until))
+        usher = usher_of(os.getpid())
+        with usher.seat() as is_seated:
+            if not is_seated:
+                return usher.wait(signals, left(until))
+            with listening(signals, wake):
+                parked.acquire(timeout=left(until))
 
     async def ready(self, sock: _socket.socket, to_write: bool, signals: Sequence[Signal], until: float) -> bool:
         """Waits as `wait`, and for a socket. Returns whether the socket is ready."""
         # The connection listens to the signals, and shuts the socket down. That ends this wait.
-        return is_ready(sock, to_write, left(until))
+        usher = usher_of(os.getpid())
+        with usher.seat() as is_seated:
+            if is_seated:
+                return is_ready(sock, to_write, left(until))
+        usher.wait((), left(until), sock.fileno(), to_write)
+        return is_ready(sock, to_write, 0)
 
     def start(self, coroutine: Coroutine[Any, Any, None], done: Signal) -> None:
         """Runs a coroutine in the background. Raises RuntimeError if that is not possible."""
