@@ -16,6 +16,7 @@ from impostor import Impostor, as_node, problem
 
 import dui
 from dui.paths import duration
+from dui.signals import now
 
 WAITER = """
 import sys
@@ -443,3 +444,20 @@ def test_many_locks_share_their_renewals_and_their_warnings(caplog):
     renewals = [body for _, path, body, _ in node.requests if path.endswith(":renew")]
     assert len(renewals) < count / 10 and max(map(len, renewals)) <= 16 * 1024
     assert 0 < len(warnings(caplog)) <= 20
+
+
+def test_a_lease_that_is_added_during_a_look_at_all_leases_causes_no_further_one():
+    def renewals():
+        return sum(path.endswith(":renew") for _, path, _, _ in list(node.requests))
+
+    def tend():
+        passes.append(None)
+        keeper._wake_by(now() + 60)
+        return usual()
+
+    with Impostor(respond=as_node) as node, dui.Client(node.address) as client:
+        keeper, passes = client._keeper.get(), []
+        usual, keeper._tend = keeper._tend, tend
+        with client.keep_lease(2):
+            eventually("two renewals", lambda: renewals() >= 2)
+        assert len(passes) < 10 * renewals()

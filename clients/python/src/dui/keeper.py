@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import math
 import threading
+from collections import deque
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
@@ -64,6 +65,8 @@ class Keeper:
         self._mutex = threading.RLock()
         self._loop_ended: Signal | None = None
         self._wake, self._wakes_at = Signal(), math.inf
+        # The times by which others need a pass of the loop.
+        self._asked: deque[float] = deque()
 
     def add(self, lease: Kept) -> None:
         self._scope.check()
@@ -113,26 +116,37 @@ class Keeper:
 
     def _wake_by(self, time: float) -> None:
         if time < self._wakes_at:
+            self._asked.append(time)
             self._wake.set()
 
     async def _run(self, ended: Signal) -> None:
         RANK.set(Rank.SEATED)
+        self._wakes_at = 0
         with suppress(Closed):
             while self._loop_ended is ended:
-                # Any change during the pass wakes the loop again.
-                self._wake, self._wakes_at = Signal(), math.inf
+                self._wake = Signal()
                 # With many new leases, the queue at the mutex is long.
                 if not self._leases:
                     with self._mutex:
                         if not self._leases:
                             self._loop_ended = None
                             return
-                try:
-                    self._wakes_at = min(self._tend(), self._watch.tend(), now() + SLEEP_S_MAX)
-                except RuntimeError as why:
-                    LOG.debug("cannot begin a renewal: %s", why)
-                    self._wakes_at = now() + SLEEP_S_MAX / 10
+                # A pass looks at all leases. With one for each new lease, the program would get little else done.
+                if now() >= self._wakes_at:
+                    self._pass()
+                with suppress(IndexError):
+                    while True:
+                        self._wakes_at = min(self._wakes_at, self._asked.popleft())
                 await self._scope.wait(self._wake, self._wakes_at)
+
+    def _pass(self) -> None:
+        # Any change during the pass is noted.
+        self._wakes_at = math.inf
+        try:
+            self._wakes_at = min(self._tend(), self._watch.tend(), now() + SLEEP_S_MAX)
+        except RuntimeError as why:
+            LOG.debug("cannot begin a renewal: %s", why)
+            self._wakes_at = now() + SLEEP_S_MAX / 10
 
     def _tend(self) -> float:
         """Gives the signals and begins the round that are due. Returns when the next ones are."""
