@@ -118,8 +118,7 @@ def blocked(ours):
 def called(ours):
     guest = usher.Guest()
     for _ in range(2):
-        ours._waiting[guest] = math.inf
-        ours._call(guest)
+        ours._call(guest, usher.Rank.USUAL)
     return guest
 
 
@@ -129,7 +128,13 @@ def test_a_holder_passes_a_crowd_of_which_only_a_few_wake_at_a_time(ours):
         holder = threads.submit(lock.ending)
         eventually("the holder waits", lambda: any(it.rank for it in ours._waiting.copy()))
         with blocked(ours):
-            crowd = [called(ours) for _ in range(2 * usher.AT_ONCE)]
+            with usher.ranked(usher.Rank.FIRST):
+                crowd = [usher.Guest() for _ in range(2 * usher.AT_ONCE)]
+            # The time of all is over, and that of the holder last.
+            holders = ours._waiting.copy()
+            ours._waiting.clear()
+            ours._waiting.update(dict.fromkeys([*crowd, *holders], 0))
+            ours._sweep()
             lock._kept.ask_to_stop()
         try:
             assert holder.result(30)

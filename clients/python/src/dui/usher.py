@@ -37,7 +37,7 @@ LATE_S_MAX = 10.0
 
 class Rank(IntEnum):
     USUAL = 0
-    # Such waits queue only behind one another.
+    # If a signal or a socket ends such a wait, it queues only behind its like.
     FIRST = 1
     # It always gets a seat. Only a few threads may have this rank.
     SEATED = 2
@@ -78,7 +78,7 @@ class Usher:
         self._is_running = False
         # The ends of the waits.
         self._waiting: dict[Guest, float] = {}
-        # The guests to wake. After a race, a queue can have one twice.
+        # The guests to wake. A guest can be called more than once.
         self._due = {rank: deque[Guest]() for rank in (Rank.FIRST, Rank.USUAL)}
         self._descriptors: dict[int, Guest] = {}
         self._wakes_at = 0.0
@@ -104,7 +104,7 @@ class Usher:
             if descriptor >= 0:
                 self._watch(guest, descriptor, select.EPOLLOUT if to_write else select.EPOLLIN)
             self._wake_by(now() + SWEEP_S)
-            with listening(signals, functools.partial(self._call, guest)):
+            with listening(signals, functools.partial(self._call, guest, guest.rank)):
                 guest.asleep.acquire(timeout=seconds + LATE_S_MAX)
         finally:
             guest.unheard.release()
@@ -137,12 +137,11 @@ class Usher:
                 self._begun = Signal()
         return self._is_running
 
-    def _call(self, guest: Guest) -> None:
-        if guest in self._waiting:
-            # In this order, an exception from a signal handler loses no guest.
-            self._due[guest.rank].append(guest)
-            self._waiting.pop(guest, None)
-            self._wake_by(0)
+    def _call(self, guest: Guest, rank: Rank) -> None:
+        # In this order, an exception from a signal handler loses no guest.
+        self._due[rank].append(guest)
+        self._waiting.pop(guest, None)
+        self._wake_by(0)
 
     def _wake_by(self, time: float) -> None:
         if time < self._wakes_at:
@@ -172,13 +171,14 @@ class Usher:
             if descriptor == self._bell.fileno():
                 self._bell.recv(4_096)
             elif guest := self._descriptors.get(descriptor):
-                self._call(guest)
+                self._call(guest, guest.rank)
 
     def _sweep(self) -> None:
         waiting, time = self._waiting.copy(), now()
         if min(waiting.values(), default=math.inf) <= time:
             for guest in [it for it, ends in waiting.items() if ends <= time]:
-                self._call(guest)
+                # Each holder reads its clock now and then. That must not delay one that has lost its lock.
+                self._call(guest, Rank.USUAL)
 
     def _wake_some(self) -> None:
         woken = []
