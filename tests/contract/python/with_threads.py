@@ -47,9 +47,9 @@ def left(until: float) -> float:
     """Shortens the system calls of a thread that waits for a lock.
 
     Only the main thread can run a signal handler. Another one gets an exception only between its system calls.
-    With hundreds of waits they are longer, or the threads would do nothing but wake up.
+    No row cancels one of hundreds of waits, whose threads would do nothing but wake up.
     """
-    return min(LEFT(until), max(0.1, len(CANCELS) / 1_000)) if getattr(THREAD, "waits", False) else LEFT(until)
+    return min(LEFT(until), 0.1) if getattr(THREAD, "waits", False) and len(CANCELS) < 100 else LEFT(until)
 
 
 vars(dui.waiting)["left"] = left
