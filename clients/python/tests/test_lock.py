@@ -8,6 +8,7 @@ import signal
 import subprocess
 import sys
 import threading
+import traceback
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -17,6 +18,7 @@ from impostor import Impostor, as_node, problem
 import dui
 from dui.paths import duration
 from dui.signals import now
+from dui.waiting import finish
 
 WAITER = """
 import sys
@@ -461,3 +463,35 @@ def test_a_lease_that_is_added_during_a_look_at_all_leases_causes_no_further_one
         with client.keep_lease(2):
             eventually("two renewals", lambda: renewals() >= 2)
         assert len(passes) < 10 * renewals()
+
+
+def test_a_loop_whose_start_was_interrupted_leaves_the_next_one_alone(monkeypatch):
+    late = []
+
+    def interrupted(coroutine, _done):
+        del keeper.process.start
+        late.append(coroutine)
+        raise KeyboardInterrupt
+
+    def renewals():
+        return sum(path.endswith(":renew") for _, path, _, _ in list(node.requests))
+
+    monkeypatch.setattr(dui.keeper, "SLEEP_S_MAX", 3_600)
+    with Impostor(respond=lambda *request: as_node(*request, ttl_s=3_600)) as node, dui.Client(node.address) as client:
+        keeper, passes = client._keeper.get(), []
+        usual, keeper._tend = keeper._tend, lambda: passes.append(due := usual()) or due
+        keeper.process.start = interrupted
+        with pytest.raises(KeyboardInterrupt):
+            client.keep_lease(3_600)
+        with client.keep_lease(3_600) as lease:
+            eventually("the new loop sleeps", lambda: passes and is_asleep("keeper.py"))
+            finish(late[0])
+            lease._kept.due = now()
+            keeper._wake_by(lease._kept.due)
+            eventually("a renewal", renewals)
+
+
+def is_asleep(file):
+    """Whether a thread waits in a call from this file."""
+    stacks = map(traceback.extract_stack, sys._current_frames().values())
+    return any(stack[-1].name == "wait" and any(it.filename.endswith(file) for it in stack) for stack in stacks)

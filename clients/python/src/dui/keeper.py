@@ -12,7 +12,7 @@ from __future__ import annotations
 import math
 import threading
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -45,6 +45,30 @@ class Renewed:
     failed: list[Failure]
 
 
+class Loop:
+    """When one loop of a keeper wakes. A loop that was replaced can still run, so no two share this."""
+
+    def __init__(self) -> None:
+        self.wake, self.ended = Signal(), Signal()
+        self.wakes_at = 0.0
+        # The times by which others need a pass.
+        self._asked: deque[float] = deque()
+
+    def wake_by(self, time: float) -> None:
+        if time < self.wakes_at:
+            self._asked.append(time)
+            self.wake.set()
+
+    def pass_if_due(self, make_pass: Callable[[], float]) -> None:
+        """A pass looks at all leases. With one for each new lease, the program would get little else done."""
+        if now() >= self.wakes_at:
+            # Any change during the pass is noted.
+            self.wakes_at = math.inf
+            self.wakes_at = make_pass()
+        while self._asked:
+            self.wakes_at = min(self.wakes_at, self._asked.popleft())
+
+
 class Keeper:
     """The leases of a client in one process. `limit` is the longest wait for an answer that needs the leader."""
 
@@ -63,24 +87,21 @@ class Keeper:
         self._watch = LockWatch(exchange, self._scope, limit, self._older, self._wake_by)
         # Guards the start and the end of the loop.
         self._mutex = threading.RLock()
-        self._loop_ended: Signal | None = None
-        self._wake, self._wakes_at = Signal(), math.inf
-        # The times by which others need a pass of the loop.
-        self._asked: deque[float] = deque()
+        self._loop: Loop | None = None
 
     def add(self, lease: Kept) -> None:
         self._scope.check()
         with self._mutex:
             self._leases.add(lease)
-            ended = None
-            if not self._loop_ended or self._loop_ended.is_set:
-                ended = self._loop_ended = Signal()
-        if ended:
+            loop = None
+            if not self._loop or self._loop.ended.is_set:
+                loop = self._loop = Loop()
+        if loop:
             try:
-                self.process.start(self._run(ended), ended)
+                self.process.start(self._run(loop), loop.ended)
             except BaseException:
                 # The loop may run or not, so the next lease starts one that replaces it.
-                ended.set()
+                loop.ended.set()
                 raise
         self._wake_by(lease.due)
         # `close` may have missed this lease.
@@ -92,8 +113,8 @@ class Keeper:
     def remove(self, lease: Kept) -> None:
         self._leases.discard(lease)
         self._watch.remove(lease)
-        if not self._leases:
-            self._wake.set()
+        if not self._leases and (loop := self._loop):
+            loop.wake.set()
 
     async def close(self) -> None:
         """Ends all work of the client, and releases its leases."""
@@ -115,38 +136,29 @@ class Keeper:
             self.process.ended.set()
 
     def _wake_by(self, time: float) -> None:
-        if time < self._wakes_at:
-            self._asked.append(time)
-            self._wake.set()
+        if loop := self._loop:
+            loop.wake_by(time)
 
-    async def _run(self, ended: Signal) -> None:
+    async def _run(self, loop: Loop) -> None:
         RANK.set(Rank.SEATED)
-        self._wakes_at = 0
         with suppress(Closed):
-            while self._loop_ended is ended:
-                self._wake = Signal()
+            while self._loop is loop:
+                loop.wake = Signal()
                 # With many new leases, the queue at the mutex is long.
                 if not self._leases:
                     with self._mutex:
                         if not self._leases:
-                            self._loop_ended = None
+                            self._loop = None
                             return
-                # A pass looks at all leases. With one for each new lease, the program would get little else done.
-                if now() >= self._wakes_at:
-                    self._pass()
-                with suppress(IndexError):
-                    while True:
-                        self._wakes_at = min(self._wakes_at, self._asked.popleft())
-                await self._scope.wait(self._wake, self._wakes_at)
+                loop.pass_if_due(self._pass)
+                await self._scope.wait(loop.wake, loop.wakes_at)
 
-    def _pass(self) -> None:
-        # Any change during the pass is noted.
-        self._wakes_at = math.inf
+    def _pass(self) -> float:
         try:
-            self._wakes_at = min(self._tend(), self._watch.tend(), now() + SLEEP_S_MAX)
+            return min(self._tend(), self._watch.tend(), now() + SLEEP_S_MAX)
         except RuntimeError as why:
             LOG.debug("cannot begin a renewal: %s", why)
-            self._wakes_at = now() + SLEEP_S_MAX / 10
+            return now() + SLEEP_S_MAX / 10
 
     def _tend(self) -> float:
         """Gives the signals and begins the round that are due. Returns when the next ones are."""

@@ -31,7 +31,7 @@ AT_ONCE = 16
 SWEEP_S = 0.02
 # A thread that gets an exception from another one may never say that it has run.
 ANSWER_S_MAX = 1.0
-# A wait that is this late ends without the usher, in whose thread a finalizer of the program can block.
+# This long after its deadline, a wait ends without the usher. A finalizer of the program can block any thread.
 LATE_S_MAX = 10.0
 
 
