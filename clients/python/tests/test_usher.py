@@ -158,6 +158,21 @@ def test_renewals_and_the_main_thread_need_no_usher(ours):
         assert behind.result(30) is False
 
 
+def test_a_release_has_the_first_rank_and_the_next_call_has_not(ours, monkeypatch):
+    def wait(*arguments):
+        ranks.add(usher.RANK.get())
+        usual(*arguments)
+
+    usual, ranks = ours.wait, set()
+    with ThreadPoolExecutor(1) as threads, Impostor(respond=as_node) as node, dui.Client(node.address) as client:
+        lock = client.lock("a")
+        monkeypatch.setattr(ours, "wait", wait)
+        for call, rank in (lock.release, usher.Rank.FIRST), (lambda: client.grant_lease(2), usher.Rank.USUAL):
+            ranks.clear()
+            threads.submit(call).result(30)
+            assert ranks == {rank}
+
+
 def test_a_wait_ends_although_the_usher_is_blocked(ours, monkeypatch):
     monkeypatch.setattr(usher, "LATE_S_MAX", 0.01)
     with ThreadPoolExecutor() as threads, blocked(ours):

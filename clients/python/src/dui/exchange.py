@@ -26,6 +26,7 @@ from .reading import read
 from .reports import LOG
 from .request_id import RequestIds
 from .signals import Signal, now
+from .usher import Rank, ranked
 from .waiting import Runtime
 
 T = TypeVar("T")
@@ -64,7 +65,7 @@ class Call:
     waits: bool = False
     # It is called as soon as a try has an open connection.
     on_connection: Callable[[], None] = lambda: None
-    # Whether it renews or ends a lease. Such calls take turns only among themselves.
+    # Whether it renews or ends a lease. Such calls take turns only among themselves, and the usher wakes them first.
     is_urgent: bool = False
     # Whether the caller tries again itself. Then a failure only turns the client to the next node.
     is_single: bool = False
@@ -97,6 +98,12 @@ class Exchange:
 
     async def ask(self, call: Call, receive: Callable[[Body], Awaitable[T]]) -> T:
         """Sends a call. Returns the result of `receive` for the answer."""
+        if not call.is_urgent:
+            return await self._ask(call, receive)
+        with ranked(Rank.FIRST):
+            return await self._ask(call, receive)
+
+    async def _ask(self, call: Call, receive: Callable[[Body], Awaitable[T]]) -> T:
         pool, ticket, request_id = self._pool.get(), Signal(), None
         scope = call.scope or pool.process.scope()
         turns = pool.connecting_turns if call.waits else pool.urgent_turns if call.is_urgent else pool.turns

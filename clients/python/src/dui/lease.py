@@ -141,10 +141,9 @@ class Kept:
             await body.json(Lease)
             self.renewed(body.asked)
 
-        with ranked(Rank.FIRST):
-            await self._keeper.exchange.ask(
-                Call("PUT", self.path, self._keeper.try_s, True, is_urgent=True, until=until, scope=scope), note
-            )
+        await self._keeper.exchange.ask(
+            Call("PUT", self.path, self._keeper.try_s, True, is_urgent=True, until=until, scope=scope), note
+        )
 
     def give_up(self) -> bool:
         """Sets both signals, and ends the renewals. Returns whether the caller has to revoke the lease."""
@@ -236,8 +235,7 @@ async def insist(keeper: Keeper, call: Call, errors: list[Error]) -> bytes:
     call = replace(call, timeout=timeout, is_urgent=True, is_single=True, until=until, scope=scope)
     while True:
         try:
-            with ranked(Rank.FIRST):
-                return await keeper.exchange.ask(call, Body.whole)
+            return await keeper.exchange.ask(call, Body.whole)
         except Error as error:
             rounds, within = divmod(len(errors) + 1, count)
             seconds = 0 if within else min(pause(rounds), RELEASE_S_MIN / 4)

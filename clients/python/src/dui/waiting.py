@@ -4,8 +4,8 @@ All methods of the clients are coroutines. They wait only for the methods of `Bl
 `Suspending`. The methods of `Blocking` block. So a coroutine that waits for them never
 suspends, and `finish` can run it without an event loop.
 
-Neither class keeps a mutex, a thread or a loop between calls. A server can create a client, and
-only then fork, start its loop, or let gevent patch the standard library.
+Neither class keeps a mutex, a thread or a loop between calls, and each process has its own usher.
+A server can create a client, and only then fork, start its loop, or let gevent patch the standard library.
 """
 
 from __future__ import annotations
