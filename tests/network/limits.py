@@ -146,15 +146,22 @@ class PeerPort(Limits):
             self.assertEqual([it.wait(0) for it in holders], [None] * len(holders))
             return {it["holders"][0]["token"] for it in manager.get("/v1/locks")["locks"]}
 
-        def severity(node):
-            return {it["name"]: it["severity"] for it in node.get("/v1/health")["conditions"]}.get("peer_port_full")
+        def severities(node):
+            return {it["name"]: it["severity"] for it in node.get("/v1/health")["conditions"]}
+
+        def names_the_port(worker):
+            """The full port can also close the stream on which the worker asks. That is critical too."""
+            found = severities(worker)
+            self.assertEqual(found.get("peer_port_full", found.get("voter_unreachable")), "critical", found)
+            return "peer_port_full" in found
 
         net.wait_for("all have their lock", lambda: len(held()) == len(holders), PATIENCE_S)
         tokens = held()
-        self.assertIsNotNone(severity(manager))
+        self.assertIn("peer_port_full", severities(manager))
         self.outlast_a_lease(manager, held)
         refused = next(it for it in self.workers(10) if it.answer("PUT", "/v1/consistent/k", b"")[0] == 503)
-        self.assertEqual([severity(manager), severity(refused)], ["critical"] * 2)
+        self.assertEqual(severities(manager).get("peer_port_full"), "critical")
+        net.wait_for("the refused worker names the port", lambda: names_the_port(refused), PATIENCE_S)
         self.outlast_a_lease(manager, held)
         self.assertEqual(held(), tokens)
 
