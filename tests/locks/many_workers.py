@@ -95,12 +95,12 @@ class Client:
         """A stream ends with its leader. The watch goes on from its last event, as in dui's clients."""
         while True:
             resumed = self.last_id() and f"Last-Event-ID: {self.last_id()}\r\n"
-            reader, writer = await self.port.send("GET", "/v1/watch?consistent=news/", resumed)
             with contextlib.suppress(OSError, asyncio.IncompleteReadError):
-                await reader.readuntil(b"\r\n\r\n")
-                while True:
-                    self.events += await reader.readuntil(b"\n\n")
-            writer.close()
+                reader, writer = await self.port.send("GET", "/v1/watch?consistent=news/", resumed)
+                with contextlib.closing(writer):
+                    await reader.readuntil(b"\r\n\r\n")
+                    while True:
+                        self.events += await reader.readuntil(b"\n\n")
             await asyncio.sleep(0.5)
 
 
