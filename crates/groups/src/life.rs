@@ -3,11 +3,13 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use dui_raft::simulation::Host;
 use tokio::sync::Notify;
 
 /// The state of one process.
 #[derive(Debug, Default)]
 pub(crate) struct Life {
+    pub(crate) host: Host,
     is_over: AtomicBool,
     ending: Notify,
 }

@@ -26,6 +26,8 @@ mod rolling;
 mod send_queue;
 mod small_disk;
 mod stamps;
+#[cfg(test)]
+mod stop_tests;
 mod supervisor;
 mod tenant;
 #[cfg(test)]

@@ -134,6 +134,12 @@ impl Process {
         watch.status().stopped.unwrap_or_default()
     }
 
+    /// None of its tasks runs for so long.
+    #[cfg(test)]
+    pub(crate) fn freeze(&self, time: Duration) {
+        self.life.host.freeze(time);
+    }
+
     // --- requests ---
 
     /// Does a linearizable read. The returned store contains all changes that were made before this

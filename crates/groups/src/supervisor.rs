@@ -121,7 +121,7 @@ async fn run(world: &Arc<World>, id: NodeId, disk: &Memory) -> End {
         Arc::new(wire),
         sync_time,
     );
-    let process = match starting.await {
+    let process = match life.host.clone().run(starting).await {
         Ok(process) => Arc::new(process),
         Err(LogFault::Damaged(why)) => return End::Damaged(why),
         Err(error) => {
@@ -131,7 +131,8 @@ async fn run(world: &Arc<World>, id: NodeId, disk: &Memory) -> End {
     };
     world.tell(&format!("{} runs", id.0));
     world.add(process.clone());
-    spawn(process.clone().run_shell(world.leader_bug));
+    let shell = process.clone().run_shell(world.leader_bug);
+    spawn(life.host.clone().run(shell));
     let stopped = life.within(process.stopped()).await;
     let fault = process.group.fault();
     if let Some(why) = stopped.filter(|_| fault.is_none()) {

@@ -48,6 +48,8 @@ pub(crate) struct Trouble {
     pub(crate) narrow: BTreeSet<(NodeId, NodeId)>,
     /// These managers run only once in [`STARVED_MS`], so messages to them wait.
     pub(crate) starved: BTreeSet<NodeId>,
+    /// These managers say that they are starved, and their messages do not wait.
+    pub(crate) complaining: BTreeSet<NodeId>,
     /// These managers send at most this many Mbit/s.
     pub(crate) thin: BTreeMap<NodeId, u64>,
     /// The messages of these managers overtake each other all the time.
@@ -212,8 +214,9 @@ impl World {
             None => std::future::pending().await,
         }
         let is_starved = self.trouble().starved.contains(&to);
+        let complains = is_starved || self.trouble().complaining.contains(&to);
         self.process(to)
-            .inspect(|it| it.group.set_starved(is_starved));
+            .inspect(|it| it.group.set_starved(complains));
         if is_starved {
             self.wait(STARVED_MS).await;
         }

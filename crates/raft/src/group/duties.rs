@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use dui_core::mutex::lock;
-use futures_util::future::{join3, join4};
+use futures_util::future::{join, join3, join4};
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, timeout};
@@ -57,7 +57,8 @@ impl Group {
         let mut metrics = self.raft.server_metrics();
         let duties = async {
             if self.loaded.clone().wait().await.is_ok() {
-                join4(self.arrive(), self.check(), self.lead(), self.give_way()).await;
+                let giving_way = join(self.give_way(), self.leave_stopping_host());
+                join4(self.arrive(), self.check(), self.lead(), giving_way).await;
             }
         };
         tokio::select! {
@@ -125,8 +126,8 @@ impl Group {
         }
     }
 
-    /// Hands leadership to the fit voter with the longest log, if there is one.
-    pub(super) async fn step_aside(&self, reason: &str) {
+    /// Hands leadership to the fit voter with the longest log. Returns whether there is one.
+    pub(super) async fn step_aside(&self, reason: &str) -> bool {
         let status = self.watch_status().status();
         let fit = self
             .reports()
@@ -136,7 +137,7 @@ impl Group {
             .max_by_key(|(id, it)| (!it.is_starved(), status.matched.get(id)))
             .map(|(id, _)| id);
         let Some(to) = successor.filter(|_| status.leads) else {
-            return;
+            return false;
         };
         tracing::warn!(target: "dui", event = "lead_handed_over", %to, term = status.term, reason);
         let handing = async {
@@ -146,6 +147,7 @@ impl Group {
         };
         // If this fails, the others hold an ordinary election.
         let _ = timeout(HAND_OVER_MAX, handing).await;
+        true
     }
 
     /// Stops a group whose copy is wrong.

@@ -7,7 +7,7 @@
 //! Overload and thin links also hold commits up. But then the followers still confirm some bytes,
 //! or say that they wait for their disks.
 //!
-//! A leader on a starved host hands over in the usual way.
+//! A leader on a starved host hands over in the usual way. See `stops` for one that cannot wait.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -24,11 +24,11 @@ use crate::bugs::CopyBug;
 use crate::rpc::call::Question;
 
 /// Counting looks ignores the time in which this manager itself stalls.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+pub(super) const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// The node tests its links more often. To wait until a test has failed would cost locks.
 const WIDE_FOR: Duration = Duration::from_millis(3_500);
 /// For how long a host must be starved before it gives the lead away.
-const STARVED_MAX: Duration = Duration::from_secs(10);
+pub(super) const STARVED_MAX: Duration = Duration::from_secs(10);
 
 impl Group {
     /// Tells the group whether this process often has to wait for its host.
@@ -104,7 +104,9 @@ impl Group {
                 patience = patience.max(SYNCING_MAX);
             }
             if stuck >= patience && self.is_in_the_way(&status, patience) {
-                self.fall_silent(&status, !is_alone).await;
+                let reason = "the voters answer heartbeats, but get no records";
+                self.fall_silent(&status, (!is_alone).then_some(reason))
+                    .await;
                 (stuck, has_tried) = (Duration::ZERO, true);
             }
         }
@@ -123,11 +125,11 @@ impl Group {
                 .can_decide(|id| id == me || advances(id) && !CopyBug::NervousLeader.is_made())
     }
 
-    async fn fall_silent(&self, status: &RaftStatus, is_heard: bool) {
-        if is_heard {
+    /// Without a reason to resign, the silence ends as soon as a majority answers.
+    pub(super) async fn fall_silent(&self, status: &RaftStatus, reason: Option<&str>) {
+        if let Some(reason) = reason {
             tracing::warn!(
-                target: "dui", event = "lead_resigned", term = status.term,
-                reason = "the voters answer heartbeats, but get no records",
+                target: "dui", event = "lead_resigned", term = status.term, reason,
                 remedy = "run \"dui doctor\" on this node",
             );
             lock(&self.handicap).gave_way = Some(Instant::now());
@@ -145,7 +147,7 @@ impl Group {
             biased;
             // A follower waits for two election timeouts, and a vote may be split.
             _ = timeout(self.network.append_timeout() * 5 / 2, succeeded) => {}
-            () = self.until_answered(status), if !is_heard => {}
+            () = self.until_answered(status), if reason.is_none() => {}
         }
         set_silent(false);
     }

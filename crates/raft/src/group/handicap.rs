@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// For so long, a manager that has given way neither asks for the lead nor hands it over again.
+/// For so long, a manager that has given way does not ask for the lead, and is slow to leave it.
 const REST: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Copy, Debug, Default)]

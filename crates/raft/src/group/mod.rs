@@ -37,6 +37,7 @@ mod room;
 mod simulated;
 mod snapshot;
 mod status;
+mod stops;
 mod transfer;
 mod version;
 mod window;

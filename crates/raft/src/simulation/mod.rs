@@ -8,6 +8,7 @@
 //!
 //! The checksums of the log on disk also use random keys, but no behavior depends on these keys.
 
+mod host;
 pub mod watch;
 
 use std::io;
@@ -19,6 +20,7 @@ use openraft::{AsyncRuntime, OptionalSend};
 use openraft_rt_tokio::TokioRuntime;
 use tokio::task::JoinHandle;
 
+pub use self::host::Host;
 pub use crate::bugs::{Bug, CopyBug};
 use crate::rpc::{Call, Request};
 use crate::types;
@@ -31,13 +33,13 @@ pub fn seeded<F: Future>(seed: u64, future: F) -> impl Future<Output = F::Output
     Seeded::scope(seed, future)
 }
 
-/// Spawns a task. Its random seed is derived from the random numbers of the current task.
+/// Spawns a task on the [`Host`] of the current task, whose random numbers also give it its seed.
 pub fn spawn<F>(future: F) -> JoinHandle<F::Output>
 where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
-    Seeded::spawn(future)
+    Seeded::spawn(Host::current().run(future))
 }
 
 /// Runs `work` at once, on this thread. With more threads, a seed could not reproduce the order of
@@ -71,7 +73,7 @@ impl AsyncRuntime for Runtime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        Seeded::spawn(future)
+        spawn(future)
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {
