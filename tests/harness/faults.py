@@ -267,13 +267,13 @@ def severed(one, other):
 
 
 @contextlib.contextmanager
-def starved(*processes):
-    """These processes are stopped for 200 of each 210 ms."""
+def starved(*processes, stop_s=0.2, run_s=0.01):
+    """These processes are stopped and run in turns."""
     over = threading.Event()
 
     def starve():
         while not over.is_set():
-            for number, seconds in (signal.SIGSTOP, 0.2), (signal.SIGCONT, 0.01):
+            for number, seconds in (signal.SIGSTOP, stop_s), (signal.SIGCONT, run_s):
                 for process in processes:
                     process.signal(number)
                 over.wait(seconds)

@@ -17,6 +17,8 @@ from tests.robustness.fleet import DEADLINE_S, binary, eventually, name
 from tests.robustness.story import Story
 
 LARGE = b"v" * 2_000
+# An unoptimised leader needs some 3 % of a fast core for its duties alone, and this must do on a slow one too.
+RUN_S = 0.06
 
 
 class Health(Story):
@@ -78,7 +80,8 @@ class Health(Story):
         ward = self.ward()
         old, followers, worker = ward.leader(), ward.followers(), ward.worker
         ward.put(worker, "key", b"value")
-        with ward.locking([*followers, worker]) as lost, faults.starved(ward.node(old).process):
+        starved = faults.starved(ward.node(old).process, stop_s=0.35, run_s=RUN_S)
+        with ward.locking([*followers, worker]) as lost, starved:
             ward.wait_event(old, "lead_handed_over")
             ward.shows(worker, "host_starved", old)
         self.assertEqual(lost, [])
@@ -97,6 +100,17 @@ class Health(Story):
         self.assertEqual(ward.dui(worker, "get", "--consistent", "--stale", "key").stdout.strip(), "value")
         self.assertEqual(ward.node(worker).answer("GET", "/v1/kv/key?stale&raw"), (200, b"value"))
         self.assertEqual(ward.node(worker).answer("GET", "/v1/kv/key")[0], 500)
+
+    def test_a_leader_whose_stops_are_too_short_for_an_election_hands_over(self):
+        ward = self.ward()
+        old, followers = ward.leader(), ward.followers()
+        stopped = faults.starved(ward.node(old).process, stop_s=0.8, run_s=RUN_S)
+        with ward.locking([*followers, ward.worker]) as lost, stopped:
+            self.assertIn("again and again", ward.wait_event(old, "lead_handed_over")["reason"])
+            lease = ward.node(ward.worker).post("/v1/leases?ttl=5s")["id"]
+            eventually("renewals were due", lambda: lease not in str(ward.get(ward.worker, "/v1/leases")))
+        self.assertEqual(lost, [])
+        self.assertIn(ward.leader(), followers)
 
     def test_no_duty_fails_silently(self):
         def flags(host):
