@@ -65,6 +65,7 @@ mod tests {
     use crate::trial::{Mistake, found, simulate};
     use crate::world::{FOUNDERS, Trouble};
     use dui_raft::group::Group;
+    use tokio::time::Instant;
 
     #[test]
     fn writes_resume_beside_a_half_dead_leader_unless_it_is_stubborn() {
@@ -123,6 +124,40 @@ mod tests {
                 );
             }));
         }
+    }
+
+    /// The longest pause of ten writes, which begin `idle` after all messages to the leader have
+    /// become late.
+    fn longest_pause(bug: Option<CopyBug>, delay: Duration, idle: Duration) -> Duration {
+        with_leader(2 * MS, bug, async |world, leader| {
+            world.trouble().delayed.insert(leader.id, delay);
+            let (mut last, mut longest) = (Instant::now(), Duration::ZERO);
+            sleep(idle).await;
+            for _ in 0..10 {
+                _ = timeout(RESUME_MAX, write(&world)).await;
+                (longest, last) = (longest.max(last.elapsed()), Instant::now());
+                sleep(100 * MS).await;
+            }
+            longest
+        })
+    }
+
+    #[test]
+    fn a_leader_whose_answers_come_too_late_is_replaced_before_locks_end() {
+        // A lock with the default ttl survives a pause of 4.1 s.
+        let pause_max = 4_100 * MS;
+        for delay in [400, 700, 900, 1_100, 1_300, 60_000].map(|ms| ms * MS) {
+            assert!(
+                longest_pause(None, delay, 2_000 * MS) < pause_max,
+                "{delay:?}"
+            );
+            // Renewals of the first election timeout still commit, if their answers come at all.
+            let accepted = u32::from(delay < 1_200 * MS) * 750 * MS;
+            let pause = longest_pause(None, delay, Duration::ZERO);
+            assert!(pause < pause_max + accepted, "{delay:?}: {pause:?}");
+        }
+        let stubborn = Some(CopyBug::StubbornLeader);
+        assert!(longest_pause(stubborn, 900 * MS, Duration::ZERO) >= RESUME_MAX);
     }
 
     /// The elections within 45 s of a fault and a write of this size.

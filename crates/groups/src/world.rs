@@ -50,6 +50,8 @@ pub(crate) struct Trouble {
     pub(crate) starved: BTreeSet<NodeId>,
     /// These managers say that they are starved, and their messages do not wait.
     pub(crate) complaining: BTreeSet<NodeId>,
+    /// Messages to these managers take so much longer.
+    pub(crate) delayed: BTreeMap<NodeId, Duration>,
     /// These managers send at most this many Mbit/s.
     pub(crate) thin: BTreeMap<NodeId, u64>,
     /// The messages of these managers overtake each other all the time.
@@ -238,7 +240,8 @@ impl World {
             .reordered
             .contains(&from)
             .then(|| random(REORDERED_MS));
-        Some(delay + further.unwrap_or_default())
+        let inbound = trouble.delayed.get(&to).copied();
+        Some(delay + further.unwrap_or_default() + inbound.unwrap_or_default())
     }
 
     /// Decides whether a message arrives twice.

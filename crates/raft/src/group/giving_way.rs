@@ -93,8 +93,13 @@ impl Group {
             } else {
                 stuck + LOOK_EVERY
             };
-            // Followers that do not answer at all may only have stalled for a moment.
-            let halves = if is_alone || has_tried { 6 } else { 3 };
+            let halves = match (has_tried, is_alone) {
+                (true, _) => 6,
+                // An election timeout has passed already, and this silence ends if the followers
+                // have only stalled for a moment.
+                (false, true) => 2,
+                (false, false) => 3,
+            };
             let mut patience = self.network.append_timeout() * halves / 2;
             let is_wide = lock(&self.handicap)
                 .wide_until
