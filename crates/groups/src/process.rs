@@ -75,7 +75,7 @@ impl Process {
     /// Starts the manager with the data on its disk. `sync_time` returns how
     /// long the next sync takes.
     pub(crate) async fn start(
-        (machine, binary, owed): (Machine, ClusterVersion, i64),
+        (machine, binary, owed, floor): (Machine, ClusterVersion, i64, Duration),
         id: NodeId,
         disk: Memory,
         life: Arc<Life>,
@@ -86,7 +86,7 @@ impl Process {
             .map_err(|error| LogFault::from(&error))?;
         spawn(write(opened.log.clone(), life.clone(), sync_time));
         let group = match binary == ClusterVersion::NEWEST {
-            true => Group::start_on(CLUSTER, id, opened, transport, Duration::ZERO).await,
+            true => Group::start_on(CLUSTER, id, opened, transport, floor).await,
             false => Group::start_older(CLUSTER, id, opened, transport).await,
         };
         let group = group.map_err(|error| LogFault::from(&error))?;

@@ -146,7 +146,7 @@ async fn outvote(world: &World) -> Result<(), Broken> {
 }
 
 /// Makes these managers the voters, and waits until they are fit and one of them leads.
-async fn seat_fit(world: &World, voters: &[NodeId]) -> Result<(), Broken> {
+pub(crate) async fn seat_fit(world: &World, voters: &[NodeId]) -> Result<(), Broken> {
     let is_done = async || {
         let Some(leader) = world.leader() else {
             return false;

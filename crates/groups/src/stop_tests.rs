@@ -3,25 +3,28 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dui_core::NodeId;
 use dui_raft::simulation::{CopyBug, spawn};
 use tokio::time::{Instant, sleep};
 
 use crate::flood::ballast;
 use crate::link_tests::{MS, follower, with_leader};
 use crate::process::Process;
-use crate::world::{FOUNDERS, World};
+use crate::rolling::seat_fit;
+use crate::world::{FOUNDERS, MANAGERS, World};
 
 const SECOND: Duration = Duration::from_secs(1);
 const WAIT_MAX: Duration = Duration::from_secs(30);
 /// A lock with the default ttl survives a pause of 4.1 s.
 const SOON: Duration = Duration::from_millis(3_500);
+const RUN: Duration = Duration::from_millis(10);
 
-/// From now on, this manager runs for 10 ms after each stop.
-fn stop_and_go(process: Arc<Process>, stop: Duration) {
+/// From now on, this manager stops and runs in turn.
+fn stop_and_go(process: Arc<Process>, stop: Duration, run: Duration) {
     spawn(async move {
         loop {
             process.freeze(stop);
-            sleep(stop + 10 * MS).await;
+            sleep(stop + run).await;
         }
     });
 }
@@ -29,7 +32,7 @@ fn stop_and_go(process: Arc<Process>, stop: Duration) {
 /// How long a leader with such stops takes to find a successor, while it is asked to write.
 async fn succession(world: &World, leader: &Arc<Process>, stop: Duration) -> Duration {
     let (began, term) = (Instant::now(), leader.status().term);
-    stop_and_go(leader.clone(), stop);
+    stop_and_go(leader.clone(), stop, RUN);
     let succeeds = |it: &Arc<Process>| it.id != leader.id && it.leads() && it.status().term > term;
     while began.elapsed() < WAIT_MAX && !world.processes().iter().any(succeeds) {
         let leader = leader.clone();
@@ -67,7 +70,7 @@ fn a_leader_that_refuses_writes_is_replaced_before_locks_end() {
 }
 
 #[test]
-fn a_leader_that_has_given_way_before_does_so_again_later() {
+fn a_leader_that_has_given_way_before_does_so_again_as_soon() {
     with_leader(2 * MS, None, async |world, leader| {
         leader.group.leave_narrow_links(&FOUNDERS).await;
         sleep(SECOND).await;
@@ -77,7 +80,7 @@ fn a_leader_that_has_given_way_before_does_so_again_later() {
         sleep(SECOND).await;
         assert!(leader.leads());
         let took = succession(&world, &leader, 800 * MS).await;
-        assert!((10 * SECOND..16 * SECOND).contains(&took), "{took:?}");
+        assert!(took < SOON, "{took:?}");
     });
 }
 
@@ -111,6 +114,91 @@ fn a_leader_gives_way_although_a_voter_is_down() {
 }
 
 #[test]
+fn the_leader_of_five_voters_gives_way_as_soon() {
+    for stop in [700, 1_000, 1_300] {
+        with_leader(2 * MS, None, async |world, _| {
+            seat_fit(&world, &MANAGERS).await.expect("five voters");
+            let leader = world.leader().expect("a leader");
+            let took = succession(&world, &leader, stop * MS).await;
+            assert!(took < SOON, "stops of {stop} ms: {took:?}");
+        });
+    }
+}
+
+/// Restarts these managers with this election timeout, and lets `heir` lead again.
+async fn stretch(world: &World, ids: &[NodeId], floor: Duration, heir: NodeId) -> Arc<Process> {
+    for id in ids {
+        world.trouble().floors.insert(*id, floor);
+        world.process(*id).expect("it runs").kill();
+        sleep(WAIT_MAX).await;
+    }
+    // In an election, the heir learns the timeouts of the others.
+    for to in [ids[0], heir] {
+        _ = world.leader().expect("a leader").group.hand_over(to).await;
+        sleep(5 * SECOND).await;
+    }
+    world.leader().filter(|it| it.id == heir).expect("the heir")
+}
+
+#[test]
+fn the_long_election_timeouts_of_others_do_not_delay_a_stopped_leader() {
+    with_leader(2 * MS, None, async |world, leader| {
+        let slow = [follower(&world, &leader).id];
+        let leader = stretch(&world, &slow, 4 * SECOND, leader.id).await;
+        let took = succession(&world, &leader, 800 * MS).await;
+        assert!(took < SOON, "{took:?}");
+    });
+}
+
+#[test]
+fn a_leader_with_a_long_election_timeout_gives_way_after_two_longer_stops() {
+    for stop in [2_000 * MS, 3_000 * MS] {
+        with_leader(2 * MS, None, async |world, leader| {
+            let leader = stretch(&world, &FOUNDERS, 1_600 * MS, leader.id).await;
+            world.trouble().sync = Some(400 * MS);
+            let took = succession(&world, &leader, stop).await;
+            assert!(took < 2 * stop + SOON, "stops of {stop:?}: {took:?}");
+        });
+    }
+}
+
+#[test]
+fn two_stopping_managers_do_not_pass_the_lead_around_beside_one_that_cannot_lead() {
+    for hangs in [true, false] {
+        let stops = async |world: &World| {
+            let leader = world.leader().expect("a leader");
+            let third = follower(world, &leader);
+            match hangs {
+                true => _ = world.trouble().hung.insert(third.id),
+                false => third.freeze(4 * WAIT_MAX),
+            }
+            for process in world.processes().into_iter().filter(|it| it.id != third.id) {
+                stop_and_go(process, 800 * MS, RUN);
+            }
+            sleep(2 * WAIT_MAX).await;
+        };
+        let counts = [None, Some(CopyBug::NervousLeader)].map(|bug| elections(bug, stops));
+        assert!(counts[0] <= 1 && counts[1] > 1, "{hangs}: {counts:?}");
+    }
+}
+
+#[test]
+fn the_only_voter_that_does_not_stop_gets_the_lead() {
+    for stop in [700, 1_000, 1_300] {
+        for other in 0..2 {
+            with_leader(2 * MS, None, async |world, leader| {
+                let mut followers = world.processes();
+                followers.retain(|it| FOUNDERS.contains(&it.id) && it.id != leader.id);
+                stop_and_go(followers.remove(other), stop * MS, RUN);
+                stop_and_go(leader, stop * MS, RUN);
+                sleep(SOON).await;
+                assert!(followers[0].status().leads, "stops of {stop} ms");
+            });
+        }
+    }
+}
+
+#[test]
 fn one_long_stop_of_all_managers_causes_no_election() {
     let stop = async |world: &World| {
         for process in world.processes() {
@@ -122,16 +210,15 @@ fn one_long_stop_of_all_managers_causes_no_election() {
 }
 
 #[test]
-fn managers_on_one_stopping_host_soon_cease_to_pass_the_lead_around() {
-    let stops = async |world: &World| {
-        for process in world.processes() {
-            stop_and_go(process, 800 * MS);
-        }
-        // A node needs 17 late wake-ups to call itself starved.
-        sleep(17 * 810 * MS).await;
-        world.trouble().complaining = FOUNDERS.into();
-        sleep(2 * WAIT_MAX).await;
-    };
-    let counts = [None, Some(CopyBug::NervousLeader)].map(|bug| elections(bug, stops));
-    assert!(counts[0] <= 3 && counts[1] > 3, "{counts:?}");
+fn managers_on_one_stopping_host_do_not_pass_the_lead_around() {
+    for (stop, run) in [(700, 10), (700, 200), (1_000, 10), (1_300, 100)] {
+        let stops = async |world: &World| {
+            for process in world.processes() {
+                stop_and_go(process, stop * MS, run * MS);
+            }
+            sleep(2 * WAIT_MAX).await;
+        };
+        let counts = [None, Some(CopyBug::NervousLeader)].map(|bug| elections(bug, stops));
+        assert!(counts[0] == 0 && counts[1] > 0, "{stop} ms: {counts:?}");
+    }
 }

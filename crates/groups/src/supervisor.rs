@@ -112,7 +112,13 @@ async fn run(world: &Arc<World>, id: NodeId, disk: &Memory) -> End {
     };
     let uptime = Duration::from_secs(1_000 * id.0 as u64);
     let machine = Machine::new(world.record().began, uptime, life.clone());
-    let setting = (machine, world.binary(id), world.record().revision());
+    let floor = world.trouble().floors.get(&id).copied();
+    let setting = (
+        machine,
+        world.binary(id),
+        world.record().revision(),
+        floor.unwrap_or_default(),
+    );
     let starting = Process::start(
         setting,
         id,

@@ -62,6 +62,8 @@ pub(crate) struct Trouble {
     pub(crate) slow: BTreeSet<NodeId>,
     /// If this is set, each sync of each manager takes so long.
     pub(crate) sync: Option<Duration>,
+    /// These managers start with a longer election timeout.
+    pub(crate) floors: BTreeMap<NodeId, Duration>,
     /// The disks of these managers finish no write.
     pub(crate) hung: BTreeSet<NodeId>,
     /// These managers are not started again.

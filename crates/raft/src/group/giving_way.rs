@@ -16,7 +16,7 @@ use dui_core::NodeId;
 use dui_core::mutex::lock;
 use dui_managers::status::RaftStatus;
 use futures_util::future::join_all;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::Group;
 use super::transfer::SYNCING_MAX;
@@ -28,7 +28,7 @@ pub(super) const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// The node tests its links more often. To wait until a test has failed would cost locks.
 const WIDE_FOR: Duration = Duration::from_millis(3_500);
 /// For how long a host must be starved before it gives the lead away.
-pub(super) const STARVED_MAX: Duration = Duration::from_secs(10);
+const STARVED_MAX: Duration = Duration::from_secs(10);
 
 impl Group {
     /// Tells the group whether this process often has to wait for its host.
@@ -42,7 +42,7 @@ impl Group {
     #[doc(hidden)]
     pub fn shuns_lead(&self) -> bool {
         let it = *lock(&self.handicap);
-        !self.raft.is_leader() && (it.starved_since.is_some() || it.rests())
+        !self.raft.is_leader() && (it.is_starved() || it.rests())
     }
 
     /// Hands over if this leader has no majority without these voters, whose links drop large
@@ -76,7 +76,8 @@ impl Group {
         let mut was_alone = false;
         loop {
             self.until_leading(true).await;
-            sleep(LOOK_EVERY).await;
+            let due = Instant::now() + LOOK_EVERY;
+            sleep_until(due).await;
             let status = self.watch_status().status();
             let is_alone = self.network.peers.is_alone.load(Relaxed);
             let waits = status.committed == committed && (is_alone || committed < status.last);
@@ -108,7 +109,8 @@ impl Group {
                 // An older manager does not say that it waits for its disk.
                 patience = patience.max(SYNCING_MAX);
             }
-            if stuck >= patience && self.is_in_the_way(&status, patience) {
+            // While this manager was stopped, it could hear nothing.
+            if stuck >= patience && self.is_in_the_way(&status, patience + due.elapsed()) {
                 let reason = "the voters answer heartbeats, but get no records";
                 self.fall_silent(&status, (!is_alone).then_some(reason))
                     .await;
@@ -139,11 +141,8 @@ impl Group {
             );
             lock(&self.handicap).gave_way = Some(Instant::now());
         }
-        let set_silent = |is_silent| {
-            self.network.peers.is_silent.store(is_silent, Relaxed);
-            self.update_campaigning();
-        };
-        set_silent(true);
+        self.network.peers.silences.fetch_add(1, Relaxed);
+        self.update_campaigning();
         let mut watch = self.watch_status();
         let succeeded = async {
             while watch.status().leader.is_none_or(|id| id == self.me()) && watch.changed().await {}
@@ -154,7 +153,8 @@ impl Group {
             _ = timeout(self.network.append_timeout() * 5 / 2, succeeded) => {}
             () = self.until_answered(status), if reason.is_none() => {}
         }
-        set_silent(false);
+        self.network.peers.silences.fetch_sub(1, Relaxed);
+        self.update_campaigning();
     }
 
     /// Waits until a majority answers a question that is no heartbeat. Voters that return may lack

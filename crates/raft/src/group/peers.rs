@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
 use dui_core::NodeId;
@@ -20,8 +20,8 @@ pub(super) struct Peers {
     all: Mutex<BTreeMap<NodeId, Peer>>,
     /// Whether this manager leads, and no majority answers it.
     pub(super) is_alone: AtomicBool,
-    /// Whether this leader sends no heartbeats and no records. See `giving_way`.
-    pub(super) is_silent: AtomicBool,
+    /// For how many reasons this leader sends no heartbeats and no records. See `giving_way`.
+    pub(super) silences: AtomicU8,
     /// A follower that lacks a record below this index gets a snapshot. See `compaction`.
     pub(super) first_sent: AtomicU64,
 }
@@ -76,7 +76,7 @@ impl Peers {
     }
 
     pub(super) fn is_silent(&self) -> bool {
-        self.is_silent.load(Ordering::Relaxed)
+        self.silences.load(Ordering::Relaxed) > 0
     }
 
     /// The last sign that it gets what this manager sends.

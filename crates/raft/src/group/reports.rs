@@ -39,7 +39,7 @@ impl Group {
             is_fit: fitness == Fitness::Fit,
             disk_hangs: matches!(fitness, Fitness::DiskHangs { .. }),
             disk: Some(DiskUse::of(&self.store)),
-            is_starved: Some(lock(&self.handicap).starved_since.is_some()),
+            is_starved: Some(lock(&self.handicap).is_starved()),
             holds_version: self.network.transport.holds_version(),
         }
     }

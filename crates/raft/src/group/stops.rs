@@ -11,7 +11,8 @@ use dui_managers::status::RaftStatus;
 use tokio::time::{Instant, sleep};
 
 use super::Group;
-use super::giving_way::{LOOK_EVERY, STARVED_MAX};
+use super::giving_way::LOOK_EVERY;
+use super::remote::APPEND_TIMEOUT_MIN;
 use crate::bugs::CopyBug;
 
 /// A look that is later than this was held up by the host.
@@ -19,31 +20,28 @@ const LATE: Duration = Duration::from_millis(50);
 const REASON: &str = "the host of this manager stops it again and again";
 
 impl Group {
+    /// Followers look too, so that a leader knows who shares its stops.
     pub(super) async fn leave_stopping_host(&self) {
-        // The time of the stops in a row, and the term of the last attempt to give way.
-        let (mut stopped, mut tried) = (Duration::ZERO, None);
+        // The time of the stops in a row, also of those before this manager's election.
+        let (mut stopped, mut was_late) = (Duration::ZERO, false);
         loop {
-            self.until_leading(true).await;
             let slept = Instant::now();
             sleep(LOOK_EVERY).await;
             let (stop, status) = (slept.elapsed(), self.watch_status().status());
-            let refuses = stop > self.election_timeout()
-                || stop > LOOK_EVERY + LATE && self.network.peers.is_alone.load(Relaxed);
-            if !status.leads || !refuses || CopyBug::StubbornLeader.is_made() {
+            let (is_late, is_long) = (stop > LOOK_EVERY + LATE, stop > self.election_timeout());
+            lock(&self.handicap).stops = is_long || is_late && was_late;
+            was_late = is_late;
+            let is_alone = status.leads && self.network.peers.is_alone.load(Relaxed);
+            let refuses = is_long || is_late && is_alone;
+            if !refuses || CopyBug::StubbornLeader.is_made() {
                 stopped = Duration::ZERO;
                 continue;
             }
             // One stop is no reason, however long: all hosts may have shared it.
-            stopped += stop.min(self.network.append_timeout());
-            let mut patience = self.network.append_timeout() * 3 / 2;
-            // Another leader would have needed a term of its own.
-            let has_failed = tried.is_some_and(|term| status.term <= term + 1);
-            if lock(&self.handicap).rests() && !has_failed {
-                // By then, the others have noticed whether they are starved too.
-                patience += STARVED_MAX;
-            }
-            if stopped >= patience && self.others_may_do_better(&status) {
-                (stopped, tried) = (Duration::ZERO, Some(status.term));
+            let stop_max = APPEND_TIMEOUT_MIN.max(self.election_timeout());
+            stopped += stop.min(stop_max);
+            if status.leads && stopped >= stop_max * 3 / 2 && self.others_may_do_better(&status) {
+                stopped = Duration::ZERO;
                 lock(&self.handicap).gave_way = Some(Instant::now());
                 if !self.step_aside(REASON).await {
                     // After some seconds under such a leader, no follower is fit.
@@ -56,8 +54,13 @@ impl Group {
     /// Old reports count too, because a stopped leader may miss all answers.
     fn others_may_do_better(&self, status: &RaftStatus) -> bool {
         let reports = self.network.peers.reports(Duration::MAX);
-        let is_starved = |id| reports.iter().any(|(of, it)| *of == id && it.is_starved());
-        status.can_decide(|id| id != self.me() && !is_starved(id))
+        let is_ill = |id| {
+            let mut own = reports.iter().filter(|(of, _)| *of == id);
+            id == self.me() || own.any(|(_, it)| it.is_starved() || it.disk_hangs)
+        };
+        let could_lead = |id| !is_ill(id) && status.matched.get(&id) >= Some(&status.committed);
+        status.voters.iter().copied().any(could_lead)
+            || status.can_decide(|id| !is_ill(id))
             || CopyBug::NervousLeader.is_made()
     }
 }

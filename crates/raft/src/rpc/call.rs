@@ -280,7 +280,8 @@ pub struct Report {
     /// `None` if it does not run the group.
     #[prost(message, optional, tag = "4")]
     pub disk: Option<DiskUse>,
-    /// Whether it often has to wait for its host. `None` from an older manager.
+    /// Whether it often has to wait for its host, or has just been stopped. `None` from an older
+    /// manager.
     #[prost(bool, optional, tag = "5")]
     #[doc(hidden)]
     pub(crate) is_starved: Option<bool>,
