@@ -536,6 +536,24 @@ class Stories(Story):
             codes = [code for code in (node.process.wait(0.05) for node in again) if code is not None]
         self.assertEqual(codes, [78])
 
+    def test_a_connection_that_reaches_itself_is_no_copy_and_no_service(self):
+        host, port = self.hosts(1)[0], 40_001
+        cluster = net.HostCluster(self.stage, [host], data=True)
+        first = cluster.start("--peer-port", port, host=host)
+        cluster.wait("it is ready", lambda: first.ready, 10)
+        first.process.kill()
+        # Each connection now comes from the port on which nothing listens.
+        host.sh("sh", "-c", f"echo {port} {port} > /proc/sys/net/ipv4/ip_local_port_range")
+        settings = self.stage.dir / "dui.toml"
+        settings.write_text(f'[[service]]\nname = "gone"\nport = {port}\nchecks = [{{ tcp = "", status = "warning" }}]\n')
+        node = cluster.start("--config", settings, host=host)
+
+        def checked():
+            return [it["status"] for it in node.events("instance_changed") if it["status"] != "warning"]
+
+        cluster.wait("it has checked, or does not start", lambda: checked() or node.events("start_failed"), 10)
+        self.assertEqual((node.events("start_failed"), checked()), ([], ["critical"]))
+
     def test_a_node_with_another_key_is_refused_and_named(self):
         hosts = self.hosts()
         cluster = self.together(hosts[:2])

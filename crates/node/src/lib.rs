@@ -80,6 +80,8 @@ pub use host::host_ip::HostIp;
 pub use host::interfaces::own_addresses;
 pub use host::place::{NoPlace, Place};
 pub use host::ports::bind_tcp;
+#[doc(hidden)]
+pub use host::ports::unless_looped;
 pub use location::Location;
 pub use managers::{GroupInfo, LeaderState, LeaderStatus, NotDone, Recovered, Views};
 #[doc(hidden)]

@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use dui_catalog::{Check, Definition, Forbidden, Origin, Probe, Registered, Status, Target};
-use dui_node::{addresses_of, is_out_of_files};
+use dui_node::{addresses_of, is_out_of_files, unless_looped};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -163,7 +163,7 @@ impl Runner {
         for to in addresses.into_iter().map(|ip| SocketAddr::new(ip, port)) {
             let connected = match self.state.allow(to) {
                 Err(why) if self.registered.origin != Origin::Config => Err(io::Error::other(why)),
-                _ => TcpStream::connect(to).await,
+                _ => TcpStream::connect(to).await.and_then(unless_looped),
             };
             match connected {
                 Ok(stream) => return Ok(stream),

@@ -10,7 +10,7 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use dui_client::{Code, Error, Registration};
-use dui_node::addresses_of;
+use dui_node::{addresses_of, unless_looped};
 use dui_services::catalog::Definition;
 use tokio::net::TcpStream;
 use tokio::process::Child;
@@ -267,7 +267,8 @@ async fn accepts(host: &str, port: u16) -> bool {
         Err(_) => addresses_of(host).await.unwrap_or_default(),
     };
     for ip in addresses {
-        if let Ok(Ok(_)) = timeout(PROBE_TIMEOUT, TcpStream::connect((ip, port))).await {
+        let connected = timeout(PROBE_TIMEOUT, TcpStream::connect((ip, port))).await;
+        if connected.is_ok_and(|it| it.and_then(unless_looped).is_ok()) {
             return true;
         }
     }

@@ -9,6 +9,7 @@ use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 
 use socket2::{Domain, Protocol, Socket, Type};
+use tokio::net::TcpStream;
 
 use crate::error::StartError;
 use crate::host::host_ip::HostIp;
@@ -140,6 +141,21 @@ fn socket(address: SocketAddr, kind: Type, protocol: Protocol) -> io::Result<Soc
         socket.set_only_v6(true)?;
     }
     Ok(socket)
+}
+
+/// Refuses a connection to itself. The kernel makes one if nothing listens on a port of this host,
+/// and it happens to choose that port as the source.
+///
+/// # Errors
+/// [`io::ErrorKind::ConnectionRefused`], as from any other source port.
+pub fn unless_looped(stream: TcpStream) -> io::Result<TcpStream> {
+    let ends = stream.local_addr().ok().zip(stream.peer_addr().ok());
+    if ends.is_some_and(|(own, other)| own == other) {
+        // After an orderly close, the port would be taken for a minute.
+        stream.set_zero_linger()?;
+        return Err(io::ErrorKind::ConnectionRefused.into());
+    }
+    Ok(stream)
 }
 
 #[cfg(test)]

@@ -19,6 +19,7 @@ use super::foreign::protocol_of;
 use super::frame::{Incoming, Outgoing, ReadAhead, Step};
 use super::secure::{Sealing, Unsecured};
 use crate::host::host_ip::HostIp;
+use crate::host::ports::unless_looped;
 
 /// The time limit for receiving the first frame of an accepted stream.
 const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(2);
@@ -45,7 +46,7 @@ pub(crate) async fn connect(source: HostIp, to: SocketAddr) -> Result<TcpStream,
             TcpSocket::new_v6()?
         };
         socket.bind(source.at(0))?;
-        socket.connect(to).await
+        unless_looped(socket.connect(to).await?)
     };
     match timeout(CONNECT_TIMEOUT, connecting).await {
         Ok(Ok(socket)) => Ok(socket),
