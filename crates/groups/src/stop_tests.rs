@@ -199,6 +199,16 @@ fn the_only_voter_that_does_not_stop_gets_the_lead() {
 }
 
 #[test]
+fn a_leader_that_is_late_from_its_own_load_keeps_the_lead() {
+    let load = async |world: &World| {
+        let leader = world.leader().expect("a leader");
+        world.trouble().busy.insert(leader.id);
+        stop_and_go(leader, 800 * MS, RUN);
+    };
+    assert_eq!(elections(None, load), 0);
+}
+
+#[test]
 fn one_long_stop_of_all_managers_causes_no_election() {
     let stop = async |world: &World| {
         for process in world.processes() {

@@ -52,6 +52,11 @@ impl Transport for Wire {
         let world = self.world.upgrade();
         world.is_some_and(|it| it.version_holders().contains(&self.from))
     }
+
+    fn is_held_up(&self) -> bool {
+        let world = self.world.upgrade();
+        world.is_none_or(|it| !it.trouble().busy.contains(&self.from))
+    }
 }
 
 impl Wire {

@@ -50,6 +50,8 @@ pub(crate) struct Trouble {
     pub(crate) starved: BTreeSet<NodeId>,
     /// These managers say that they are starved, and their messages do not wait.
     pub(crate) complaining: BTreeSet<NodeId>,
+    /// If the tasks of these managers stop, their own work is the cause.
+    pub(crate) busy: BTreeSet<NodeId>,
     /// Messages to these managers take so much longer.
     pub(crate) delayed: BTreeMap<NodeId, Duration>,
     /// These managers send at most this many Mbit/s.

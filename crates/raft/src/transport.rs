@@ -41,4 +41,10 @@ pub trait Transport: Send + Sync + 'static {
     fn holds_version(&self) -> bool {
         false
     }
+
+    /// Whether the host has just held this process up. If not, a late task was behind other work.
+    #[doc(hidden)]
+    fn is_held_up(&self) -> bool {
+        true
+    }
 }

@@ -22,7 +22,7 @@ mod judge;
 mod memory;
 mod monitor;
 mod patrol;
-mod pulse;
+pub(crate) mod pulse;
 mod survey;
 #[cfg(test)]
 mod tests;

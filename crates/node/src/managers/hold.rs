@@ -38,4 +38,8 @@ impl Transport for Wire {
     fn holds_version(&self) -> bool {
         self.holds_version
     }
+
+    fn is_held_up(&self) -> bool {
+        crate::health::pulse::is_held_up()
+    }
 }

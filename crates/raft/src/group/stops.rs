@@ -33,7 +33,9 @@ impl Group {
             was_late = is_late;
             let is_alone = status.leads && self.network.peers.is_alone.load(Relaxed);
             let refuses = is_long || is_late && is_alone;
-            if !refuses || CopyBug::StubbornLeader.is_made() {
+            // Load follows the lead, and a handover adds to it.
+            if !refuses || !self.network.transport.is_held_up() || CopyBug::StubbornLeader.is_made()
+            {
                 stopped = Duration::ZERO;
                 continue;
             }
