@@ -154,7 +154,7 @@ async def play(show: verdict.Show, count: int) -> None:
     # The expulsion has revoked the first invitation.
     invitation = await asyncio.to_thread(town.invite)
     while len(clients) < count:
-        await serve(town.join(min(BATCH, count - len(clients)), invitation))
+        await serve(await asyncio.to_thread(town.join, min(BATCH, count - len(clients)), invitation))
     await judge(show, town, managers[0], clients, "steady")
 
     leader = json.loads(await managers[0].insist("GET", "/v1/leader"))["name"]
