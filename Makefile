@@ -133,6 +133,7 @@ binary:
 # Hosts in namespaces.
 network: binary
 	@python3 -m tests.network.stories
+	@python3 -m tests.network.identity
 	@python3 -m tests.network.doctor
 	@python3 -m tests.network.space
 	@python3 -m tests.network.watches
