@@ -44,14 +44,17 @@ class Identity(Story):
     def test_a_connection_that_reaches_itself_is_no_copy_and_no_service(self):
         host, port = self.hosts(1)[0], 40_001
         cluster = net.HostCluster(self.stage, [host], data=True)
-        first = cluster.start("--peer-port", port, host=host)
-        cluster.wait("it is ready", lambda: first.ready, 10)
+        out = self.stage.dir / "init.out"
+        out.touch()
+        first = cluster.start("--peer-port", port, host=host, role="manager", line=["init"], out=out)
+        net.wait_for("dui init prints its lines", lambda: "Both lines" in out.read_text())
         first.process.kill()
         # Each connection now comes from the port on which nothing listens.
         host.sh("sh", "-c", f"echo {port} {port} > /proc/sys/net/ipv4/ip_local_port_range")
         settings = self.stage.dir / "dui.toml"
-        settings.write_text(f'[[service]]\nname = "gone"\nport = {port}\nchecks = [{{ tcp = "", status = "warning" }}]\n')
-        node = cluster.start("--config", settings, host=host)
+        check = '{ tcp = "", status = "warning" }'
+        settings.write_text(f'[[service]]\nname = "gone"\nport = {port}\nchecks = [{check}]\n')
+        node = cluster.start("--config", settings, host=host, role="manager", line=["run"])
 
         def checked():
             return [it["status"] for it in node.events("instance_changed") if it["status"] != "warning"]
