@@ -52,7 +52,10 @@ fn enrolled_port() -> Option<u16> {
 }
 
 fn answers(port: u16) -> bool {
-    TcpStream::connect_timeout(&(Ipv4Addr::LOCALHOST, port).into(), ANSWER_MAX).is_ok()
+    let to = (Ipv4Addr::LOCALHOST, port).into();
+    // If nothing listens, a connection can reach itself.
+    let from = TcpStream::connect_timeout(&to, ANSWER_MAX).and_then(|it| it.local_addr());
+    from.is_ok_and(|from| from != to)
 }
 
 /// The node of `dui init` or `dui join` at this address, if it runs on this host.
