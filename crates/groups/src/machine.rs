@@ -26,12 +26,12 @@ impl Machine {
     /// Its tasks end with `life`.
     pub(crate) fn new(epoch: Instant, uptime: Duration, life: Arc<Life>) -> Self {
         let (tasks, mut started) = mpsc::unbounded_channel();
-        spawn(async move {
+        spawn(life.host.clone().run(async move {
             while let Some(task) = started.recv().await {
                 let life = life.clone();
                 spawn(async move { life.within(task).await });
             }
-        });
+        }));
         Self {
             epoch,
             uptime,

@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dui_core::NodeId;
+use dui_kv::{Change, LeaseIds};
 use dui_raft::simulation::{CopyBug, spawn};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::flood::ballast;
 use crate::link_tests::{MS, follower, with_leader};
-use crate::process::Process;
+use crate::process::{Failure, Process};
 use crate::rolling::seat_fit;
 use crate::world::{FOUNDERS, MANAGERS, World};
 
@@ -52,8 +53,29 @@ fn elections(bug: Option<CopyBug>, fault: impl AsyncFnOnce(&World)) -> u64 {
     })
 }
 
+fn renewal() -> Change {
+    Change::KeepAlive(LeaseIds { ids: vec![1] })
+}
+
+/// The longest time in which a holder gets no renewal. Its node repeats a refused one at once.
+async fn longest_pause(world: &World) -> Duration {
+    let (began, mut renewed, mut longest) = (Instant::now(), Instant::now(), Duration::ZERO);
+    while began.elapsed() < WAIT_MAX {
+        let is_renewed = match world.leader() {
+            Some(leader) => leader.write(renewal()).await.is_ok(),
+            None => false,
+        };
+        longest = longest.max(renewed.elapsed());
+        if is_renewed {
+            renewed = Instant::now();
+        }
+        sleep(if is_renewed { 197 * MS } else { 7 * MS }).await;
+    }
+    longest
+}
+
 #[test]
-fn a_leader_that_refuses_writes_is_replaced_before_locks_end() {
+fn a_stopped_leader_is_replaced_before_locks_end() {
     let took = |bug, round_trip, stop| {
         with_leader(round_trip * MS, bug, async |world, leader| {
             succession(&world, &leader, stop * MS).await
@@ -152,12 +174,12 @@ fn the_long_election_timeouts_of_others_do_not_delay_a_stopped_leader() {
 
 #[test]
 fn a_leader_with_a_long_election_timeout_gives_way_after_two_longer_stops() {
-    for stop in [2_000 * MS, 3_000 * MS] {
+    for (stop, limit) in [(1_500, 7_000), (2_000, 7_500), (3_000, 9_500)] {
         with_leader(2 * MS, None, async |world, leader| {
             let leader = stretch(&world, &FOUNDERS, 1_600 * MS, leader.id).await;
             world.trouble().sync = Some(400 * MS);
-            let took = succession(&world, &leader, stop).await;
-            assert!(took < 2 * stop + SOON, "stops of {stop:?}: {took:?}");
+            let took = succession(&world, &leader, stop * MS).await;
+            assert!(took < limit * MS, "stops of {stop} ms: {took:?}");
         });
     }
 }
@@ -199,13 +221,35 @@ fn the_only_voter_that_does_not_stop_gets_the_lead() {
 }
 
 #[test]
-fn a_leader_that_is_late_from_its_own_load_keeps_the_lead() {
-    let load = async |world: &World| {
-        let leader = world.leader().expect("a leader");
-        world.trouble().busy.insert(leader.id);
-        stop_and_go(leader, 800 * MS, RUN);
-    };
-    assert_eq!(elections(None, load), 0);
+fn a_leader_that_is_late_from_its_own_load_keeps_the_lead_and_renews_leases() {
+    for (stop, run) in [(700, 10), (1_000, 10), (1_000, 200)] {
+        let load = async |world: &World| {
+            let leader = world.leader().expect("a leader");
+            world.trouble().busy.insert(leader.id);
+            stop_and_go(leader, stop * MS, run * MS);
+            let pause = longest_pause(world).await;
+            assert!(pause < SOON, "stops of {stop} ms: {pause:?}");
+        };
+        assert_eq!(elections(None, load), 0);
+    }
+}
+
+#[test]
+fn a_refusal_does_not_wait_for_later_writes() {
+    with_leader(2 * MS, None, async |world, leader| {
+        for other in world.processes() {
+            other.group.set_campaigning(false);
+            world.trouble().cut.insert((leader.id, other.id));
+        }
+        sleep(800 * MS).await;
+        let later = async {
+            sleep(100 * MS).await;
+            leader.write(renewal()).await.is_ok()
+        };
+        let first = timeout(SECOND, leader.write(ballast(1)));
+        let (first, _) = tokio::join!(first, later);
+        assert!(matches!(first, Ok(Err(Failure::Undone))), "{first:?}");
+    });
 }
 
 #[test]

@@ -194,8 +194,10 @@ fn is_renewed(answer: Result<Response, Failure>) -> Option<bool> {
 #[cfg(test)]
 mod tests {
     use dui_leader::Omission;
+    use tokio::time::sleep;
 
     use super::*;
+    use crate::link_tests::{MS, with_leader};
     use crate::trial::{Mistake, found, simulate};
 
     /// Without the random faults before it, a story is quick.
@@ -211,6 +213,28 @@ mod tests {
     #[test]
     fn a_tenant_keeps_its_lease() {
         (0..60).for_each(|seed| assert_eq!(rule_broken(seed, None), None, "{seed}"));
+    }
+
+    #[test]
+    fn an_expiry_does_not_wait_for_the_end_of_a_short_outage() {
+        for early in (700..1_000).step_by(50) {
+            with_leader(2 * MS, None, async |world, leader| {
+                let grant = LeaseGrantRequest { id: LEASE, ttl: 3 };
+                assert!(leader.write(Change::Grant(grant)).await.is_ok());
+                sleep((3_000 - early) * MS).await;
+                for other in world.processes() {
+                    other.group.set_campaigning(false);
+                    world.trouble().cut.insert((leader.id, other.id));
+                }
+                sleep((early + 50) * MS).await;
+                world.trouble().cut.clear();
+                let mut answer = None;
+                while answer.is_none() {
+                    answer = is_renewed(leader.write(renewal()).await);
+                }
+                assert_eq!(answer, Some(true), "{early} ms");
+            });
+        }
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //! says. All records of the consistent entries pass here, and keep their order.
 
 use std::mem;
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 
 use dui_core::mutex::lock;
@@ -117,7 +118,15 @@ impl Task {
             };
             if !held.is_empty() {
                 let (commands, answers) = held.into_iter().unzip();
-                let results = rounds.group.write_all(commands).await;
+                // This can wait for a majority. Earlier rounds get their answers meanwhile.
+                let mut writing = pin!(rounds.group.write_all(commands));
+                let results = loop {
+                    tokio::select! {
+                        biased;
+                        results = &mut writing => break results,
+                        Some(()) = under_way.next() => {}
+                    }
+                };
                 under_way.push(answer(results, answers, |writes| {
                     lock(&rounds.state).plan.end(Instant::now(), sync(), writes);
                 }));

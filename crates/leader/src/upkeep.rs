@@ -99,8 +99,10 @@ impl Leader {
         self.begin(term)?;
         on_ready();
         let mut was_lowered = false;
+        // After an election timeout, an expiry would wait for the majority, ahead of all renewals.
+        let silence_max = SILENCE_MAX.min(group.election_timeout());
         loop {
-            self.await_majority(group, SILENCE_MAX).await?;
+            self.await_majority(group, silence_max).await?;
             let (checked, now_ms) = (Instant::now(), self.now_ms());
             let next = self.policy.next(&entries_of(group), now_ms, &self.renewals);
             was_lowered = log_quota(admission, group, was_lowered);

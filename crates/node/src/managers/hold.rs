@@ -1,4 +1,4 @@
-//! Hold: how `--hold-version` reaches each Raft group that this manager starts.
+//! Hold: tells each Raft group of this manager about `--hold-version`, and about hold-ups of its host.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -423,6 +423,7 @@ impl Group {
             return Ok(Outcome { revision, kv: None });
         }
         self.admit(&command).await?;
+        self.await_majority().await;
         let written = self.raft.client_write(command).await;
         Ok(written.map_err(write_error)?.data)
     }

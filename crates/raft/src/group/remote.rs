@@ -28,7 +28,7 @@ use crate::types::{LogId, RaftId, SnapshotMeta, Types, Vote};
 /// The shortest timeout for a request with records. It is long enough for four syncs of 300 ms
 /// each. If a sync takes longer, the election timeout exceeds this value. Such requests then use
 /// the election timeout.
-pub(super) const APPEND_TIMEOUT_MIN: Duration = Duration::from_millis(1_200);
+const APPEND_TIMEOUT_MIN: Duration = Duration::from_millis(1_200);
 
 /// The result of a request to another manager.
 pub(super) type RpcResult<T> = Result<T, RPCError<Types>>;

@@ -1,7 +1,7 @@
 //! Stops: a leader whose host stops it again and again [gives way](super::giving_way) within seconds.
 //!
-//! If no majority has answered for an election timeout, a leader refuses writes. So it may do that
-//! whenever it wakes, while its heartbeats are still in time to prevent an election.
+//! Each step of a write may wait for the next wake-up, so locks end, while the heartbeats are still
+//! in time to prevent an election.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -12,11 +12,12 @@ use tokio::time::{Instant, sleep};
 
 use super::Group;
 use super::giving_way::LOOK_EVERY;
-use super::remote::APPEND_TIMEOUT_MIN;
 use crate::bugs::CopyBug;
 
-/// A look that is later than this was held up by the host.
+/// A look that is later than this was held up, by the host or by other tasks.
 const LATE: Duration = Duration::from_millis(50);
+/// Such a stop is long whatever the election timeout is: slow disks stretch that, but not a lock.
+const STOP_MAX: Duration = Duration::from_millis(1_200);
 const REASON: &str = "the host of this manager stops it again and again";
 
 impl Group {
@@ -28,21 +29,20 @@ impl Group {
             let slept = Instant::now();
             sleep(LOOK_EVERY).await;
             let (stop, status) = (slept.elapsed(), self.watch_status().status());
-            let (is_late, is_long) = (stop > LOOK_EVERY + LATE, stop > self.election_timeout());
+            let is_late = stop > LOOK_EVERY + LATE;
+            let is_long = stop > self.election_timeout().min(STOP_MAX);
             lock(&self.handicap).stops = is_long || is_late && was_late;
             was_late = is_late;
             let is_alone = status.leads && self.network.peers.is_alone.load(Relaxed);
-            let refuses = is_long || is_late && is_alone;
+            let harms = is_long || is_late && is_alone;
             // Load follows the lead, and a handover adds to it.
-            if !refuses || !self.network.transport.is_held_up() || CopyBug::StubbornLeader.is_made()
-            {
+            if !harms || !self.network.transport.is_held_up() || CopyBug::StubbornLeader.is_made() {
                 stopped = Duration::ZERO;
                 continue;
             }
             // One stop is no reason, however long: all hosts may have shared it.
-            let stop_max = APPEND_TIMEOUT_MIN.max(self.election_timeout());
-            stopped += stop.min(stop_max);
-            if status.leads && stopped >= stop_max * 3 / 2 && self.others_may_do_better(&status) {
+            stopped += stop.min(STOP_MAX);
+            if status.leads && stopped >= STOP_MAX * 3 / 2 && self.others_may_do_better(&status) {
                 stopped = Duration::ZERO;
                 lock(&self.handicap).gave_way = Some(Instant::now());
                 if !self.step_aside(REASON).await {

@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use dui_managers::state::{Command, Outcome};
 use futures_util::stream::{BoxStream, StreamExt};
+use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::RaftError;
 use openraft::raft::WriteOption;
+use openraft::{Instant as _, LinearizerOption};
 
 use super::{Group, GroupError, write_error};
 
@@ -30,6 +32,7 @@ impl Group {
         &self,
         commands: Vec<Checked>,
     ) -> BoxStream<'static, Result<Outcome, GroupError>> {
+        self.await_majority().await;
         let commands = commands.into_iter().map(|it| it.0);
         let stopped = |fatal| write_error(RaftError::Fatal(fatal));
         match self
@@ -42,6 +45,23 @@ impl Group {
                 Err(refusal) => Err(write_error(RaftError::APIError(refusal))),
             })),
             Err(fatal) => Box::pin(futures_util::stream::iter([Err(stopped(fatal))])),
+        }
+    }
+
+    /// openraft refuses writes if no majority has answered for an election timeout. After a stall of
+    /// this leader, nobody has been asked. So ask now, or it refuses all that has come meanwhile.
+    pub(super) async fn await_majority(&self) {
+        let is_overdue = {
+            let metrics = self.raft.metrics();
+            let metrics = metrics.borrow_watched();
+            let heard = metrics.last_quorum_acked;
+            heard.is_some_and(|at| at.elapsed() >= self.election_timeout())
+                && metrics.membership_config.voter_ids().count() > 1
+        };
+        if is_overdue {
+            // The write tells the caller what is wrong.
+            let asking = LinearizerOption::new(None, true);
+            _ = self.raft.get_read_linearizer(asking).await;
         }
     }
 
