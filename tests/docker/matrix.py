@@ -28,11 +28,19 @@ PAUSE_S = 0.1
 LIBC = "/lib64/ld-linux-x86-64.so.2", "/lib/x86_64-linux-gnu/libc.so.6"
 
 
+def has_pending_signal(node):
+    with open(f"/proc/{node.pid}/status") as status:
+        return any(line.startswith("ShdPnd:") and int(line.split()[1], 16) for line in status)
+
+
 def signals(*numbers):
     def stop(nodes):
         def send():
             for place, number in enumerate(numbers):
-                time.sleep(PAUSE_S if place else 0)
+                if place:
+                    # A node takes a signal for an echo if it has only just read the first one.
+                    net.wait_for("the first signal is read", lambda: not any(map(has_pending_signal, nodes)))
+                    time.sleep(PAUSE_S)
                 for node in nodes:
                     os.kill(node.pid, number)
         return exit_codes(nodes, send)
