@@ -13,6 +13,7 @@ import time
 from tests.harness import cases, lab
 from tests.harness.cases import case
 from tests.harness.net import wait_for
+from tests.harness.nodes import has_read_signals
 
 NOBODY = 65534
 
@@ -63,6 +64,7 @@ def whole(text):
 def timed_end(process, numbers, timeout_s=15):
     """Sends these signals. Returns the exit code, and the time from the last signal to the end."""
     for number in numbers:
+        wait_for("the node has read its signals", lambda: has_read_signals(process.pid))
         # Without this pause, the node would treat the second signal as a copy of the first.
         time.sleep(0.2)
         began = time.monotonic()

@@ -17,7 +17,7 @@ import time
 
 from tests.harness import lab, net, verdict
 from tests.harness.containers import USER, Town, docker, exit_codes, need_image, state, together
-from tests.harness.nodes import Node
+from tests.harness.nodes import Node, has_read_signals
 from tests.harness.stops import ALL, GONE_S, KILLED_S, PARTS, RATE, Site, Table, Way
 
 MANAGERS, WORKERS = 3, 2
@@ -28,18 +28,13 @@ PAUSE_S = 0.1
 LIBC = "/lib64/ld-linux-x86-64.so.2", "/lib/x86_64-linux-gnu/libc.so.6"
 
 
-def has_pending_signal(node):
-    with open(f"/proc/{node.pid}/status") as status:
-        return any(line.startswith("ShdPnd:") and int(line.split()[1], 16) for line in status)
-
-
 def signals(*numbers):
     def stop(nodes):
         def send():
             for place, number in enumerate(numbers):
                 if place:
                     # A node takes a signal for an echo if it has only just read the first one.
-                    net.wait_for("the first signal is read", lambda: not any(map(has_pending_signal, nodes)))
+                    net.wait_for("the first signal is read", lambda: all(has_read_signals(it.pid) for it in nodes))
                     time.sleep(PAUSE_S)
                 for node in nodes:
                     os.kill(node.pid, number)

@@ -356,6 +356,12 @@ def ask(place, method, path, body=None, headers=None, tls=None):
         connection.close()
 
 
+def has_read_signals(pid: int) -> bool:
+    """Whether no signal waits for this process."""
+    with open(f"/proc/{pid}/status") as status:
+        return any(line.split() == ["ShdPnd:", "0" * 16] for line in status)
+
+
 def tail(path):
     """The last part of a log."""
     try:
